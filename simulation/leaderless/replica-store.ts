@@ -203,7 +203,7 @@ export class ReplicaStore {
       if (sequence <= after || sequence > through || graph.leaves.some((leaf) => !leaf.deleted)) return [];
       const leaves = this.leaves(id).filter(({ revision }) => !looksLikeDerivedTombstone(revision));
       const times = leaves.map(({ stamp }) => stamp?.ms);
-      const isTimed = times.every((ms) => ms !== undefined);
+      const isTimed = times.length > 0 && times.every((ms) => ms !== undefined);
       return [{ id, sequence, deletedAtMs: isTimed ? Math.max(...times) : undefined }];
     });
     return dead.sort((a, b) => a.sequence - b.sequence);

@@ -39,7 +39,7 @@ export interface HlcStampAuthor {
    * of a document: it had another live side.
    */
   readonly deletes?: 'document' | 'side' | undefined;
-  /** The time at which a device brought its deletion, which may be long after it was made. The age of a tombstone counts from then. */
+  /** The time at which a device or a replication brought the deletion, which may be long after it was made. The age of a tombstone counts from then. */
   readonly arrivedMs?: number | undefined;
 }
 

@@ -17,6 +17,7 @@ import type { RevsDiffOptions } from '../database/reading/reads.ts';
 import { readRevisionOrigin, withForeignOrigin } from '../database/writing/foreign-origin.ts';
 import { type RevisionPath, renderDocument } from '../document/document.ts';
 import { generationOf, type RevisionId, revisionDigestOf } from '../document/graph/revision.ts';
+import { encodeHlcStampAuthor, type HlcStamp, parseHlcStampAuthor } from '../document/hlc-stamp.ts';
 import { parseLosslessJson } from '../document/json/lossless-json.ts';
 import { TercetError } from '../errors/errors.ts';
 import { BoundedTaskGroup } from '../runtime/bounded-concurrency.ts';
@@ -384,12 +385,25 @@ async function toRevision(
 
 function revisionOf(
   target: Database,
-  { body, deleted, id, marks: fieldVersions, origin, parents, path, revision, stamp }: RevisionInTransit,
+  { body, deleted, id, marks: fieldVersions, origin, parents, path, revision, stamp: sent }: RevisionInTransit,
   attachments: readonly AttachmentEdit[],
   { author, isMoved }: InsertOptions,
 ): ReplicatedRevision {
+  const isOfOtherDatabase = author !== undefined && !isMoved;
+  const stamp = sent && deleted && isOfOtherDatabase && target.leaderless ? stampOfCopiedDeletion(target, sent) : sent;
   const made = { id, revision, path, deleted, body, parents, stamp, marks: fieldVersions, attachments, author };
   return isMoved ? made : withForeignOrigin(target, made, origin);
+}
+
+/**
+ * A leaderless database would forget an old tombstone at once, although a live side of its document may still be on the way. So
+ * the age of the tombstone counts from its arrival. Only a stamp of `last-write-wins` can hold that time, and only that rule needs
+ * the time of a deletion. Any other tombstone gets no stamp, as over HTTP, and stays.
+ */
+function stampOfCopiedDeletion(target: Database, stamp: HlcStamp): HlcStamp | undefined {
+  const author = parseHlcStampAuthor(stamp);
+  const arrivedMs = target.arrivalStamp(undefined).ms;
+  return author.deletes && { ...stamp, node: encodeHlcStampAuthor({ ...author, arrivedMs }) };
 }
 
 /**

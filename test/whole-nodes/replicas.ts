@@ -7,6 +7,8 @@ import { BrokenPromise } from './model/broken-promise.ts';
 import type { Revision } from './model/documents.ts';
 import { type Database, isOk, textOf, type World } from './world.ts';
 
+const tombstoneHorizonMs = 30 * 86_400_000;
+
 interface ChangeRow {
   readonly id: string;
   readonly changes: readonly { readonly rev: string }[];
@@ -107,11 +109,16 @@ export async function lackedOf(
   return namesOf(leaves.filter(({ _id, _rev }) => lacked[_id]?.missing.includes(_rev!)));
 }
 
-/** An edit of a document that leaderless replicas have forgotten waits for an admin. */
+/** An edit of a document that leaderless replicas have forgotten waits for an admin. They forget nothing within the horizon. */
 export async function acceptQuarantine(world: World, name: string): Promise<void> {
   for (const host of world.cluster.members) {
     const { rows = [] } = (await world.ask('admin', host, `GET /${name}/_quarantine`)).json;
     const accept = rows.map(({ id, rev }: Record<string, string>) => ({ id, rev }));
-    if (accept.length > 0) await world.ask('admin', host, `POST /${name}/_quarantine`, { accept });
+    if (accept.length === 0) continue;
+    if (world.time.monotonic() <= tombstoneHorizonMs) {
+      const detail = `${name} at ${host.name} has ${JSON.stringify(accept)} in quarantine, although no deletion is old`;
+      throw new BrokenPromise('acknowledged writes stay', detail);
+    }
+    await world.ask('admin', host, `POST /${name}/_quarantine`, { accept });
   }
 }

@@ -16,7 +16,7 @@ export interface TombstonedDocument {
   /** The document's place in the changes feed. */
   readonly sequence: number;
   readonly leaves: readonly RevisionId[];
-  /** The wall-clock time of the last deletion, in milliseconds; undefined when a client brought it without a time. */
+  /** The wall-clock time of the last deletion, in milliseconds. Undefined: there is none, or a client brought one without a time. */
   readonly deletedAtMs: number | undefined;
 }
 
@@ -56,10 +56,10 @@ export async function scanTombstones(
 
 function readTombstonedDocument(context: DocumentReadContext, id: string, sequence: number): TombstonedDocument {
   const revisions = readLeafRevisionsWithHistory(context, id, 'all');
-  // Derived tombstones only end the branches of a merge, so they are no deletions.
+  // Derived tombstones only end the branches of a merge, so they are no deletions. If no other leaf is here, the merge is still to come.
   const deletions = revisions.filter(({ revision }) => !looksLikeDerivedTombstone(revision));
   const times = deletions.map(({ stamp }) => stamp && (parseHlcStampAuthor(stamp).arrivedMs ?? stamp.ms));
-  const isTimed = times.every((ms) => ms !== undefined);
+  const isTimed = times.length > 0 && times.every((ms) => ms !== undefined);
   const deletedAtMs = isTimed ? Math.max(...times) : undefined;
   return { id, sequence, leaves: revisions.map(({ revision }) => revision), deletedAtMs };
 }

@@ -1,4 +1,4 @@
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, describe, expect, it } from 'vitest';
 import {
   closeLeaderlessNodes,
   type LeaderlessTestNode,
@@ -8,10 +8,15 @@ import {
 import {
   documentEdit,
   encodeTestBody,
+  readBodyValue,
+  replicatedRevision,
   writeDocument,
   writtenRevisionOf,
 } from '../../../test/support/memory-database.ts';
-import type { RevisionId } from '../../document/graph/revision.ts';
+import { type RevisionId, revisionDigestOf } from '../../document/graph/revision.ts';
+import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
+import { writeRevisionsToReplica } from '../../replicator/local-endpoint.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 
 afterEach(closeLeaderlessNodes);
@@ -88,4 +93,53 @@ it('keeps a deletion that is young, and those that a checkpoint is not past, unt
   await remove(n1, 'c2', second);
   hourPasses();
   expect(await forgottenOn(n1)).toBe(2);
+});
+
+describe('a live side that comes after the tombstones of its document', () => {
+  const live = { ...replicatedRevision('late', 3, ['m', 'b', 'a'], { live: true }), attachments: [] };
+  const merged = revisionDigestOf(derivedTombstoneIdOf('2-c' as RevisionId, sha256Digest128));
+  const endOfMergedBranch = replicatedRevision('late', 3, [merged, 'c', 'a'], {}, true);
+
+  async function expectLiveOn(nodes: readonly LeaderlessTestNode[]) {
+    for (const node of nodes) await node.replicas.compareNow('carts');
+    for (const node of nodes) {
+      expect(counts(node)).toMatchObject({ graves: 0, quarantined: 0 });
+      expect(readBodyValue(node.database, 'late')).toEqual({ live: true });
+    }
+  }
+
+  it('is awaited without limit by the tombstone of a branch that it has merged', async () => {
+    const { hourPasses, n1, n2, n3 } = await started();
+    await n1.database.insert([endOfMergedBranch], { quorum: { w: 3 } });
+    hourPasses();
+    expect(await forgottenOn(n1)).toBe(0);
+    expect(await n1.database.insert([live], { quorum: { w: 3 } })).toEqual([]);
+    await expectLiveOn([n1, n2, n3]);
+  });
+
+  it.each(['n1', 'n2'] as const)('is taken at %s where n1 has a grave of such a tombstone', async (receiver) => {
+    const nodes = await started();
+    const { n1, n2, n3 } = nodes;
+    await n1.database.insert([endOfMergedBranch], { quorum: { w: 3 } });
+    await n1.database.leaderless!.forgetTombstones(new Map([['late', [endOfMergedBranch.revision]]]));
+    expect(await nodes[receiver].database.insert([live], { coordinator: 'client' })).toEqual([]);
+    const { reader } = await n3.replicas.read('carts', 'late', { r: 3 });
+    expect(reader?.read('late').kind).toBe('found');
+    await expectLiveOn([n1, n2, n3]);
+  });
+
+  it.each(['n9/anna', 'n9/anna#side', 'n9/anna#document'])(
+    'is awaited by an old deletion of %s that a replication has just brought',
+    async (node) => {
+      const { n1, n2, n3 } = await started();
+      const stamp = { ms: systemClock.now() - 2 * hourMs, counter: 0, node };
+      const deletion = { ...replicatedRevision('late', 2, ['d', 'a'], {}, true), attachments: [], stamp };
+      const author = { name: undefined, roles: [], isAdmin: true };
+      const replication = { author, signal: new AbortController().signal };
+      await writeRevisionsToReplica(n1.database, [deletion], replication);
+      expect([await forgottenOn(n1), await forgottenOn(n1)]).toEqual([0, 0]);
+      await writeRevisionsToReplica(n1.database, [live], replication);
+      await expectLiveOn([n1, n2, n3]);
+    },
+  );
 });

@@ -13,6 +13,9 @@
  * A replica forgets a document only when all others know that it is deleted. So a live revision that was not made from the
  * tombstone comes from a replica or client that was away for very long. It goes to quarantine.
  *
+ * Releases up to 0.5.0 also made graves of documents that had only the derived tombstones of a merge. Nobody has deleted such a
+ * document, so its grave keeps no revision out.
+ *
  * The grave keeps the tombstones' ancestors for a client that writes the document anew. The new revision is made from the
  * tombstone and carries the path back to its ancestors. Without that path, an old revision that is still somewhere would count
  * as a sibling of the new one.
@@ -77,7 +80,7 @@ export function decideRevisionQuarantine(
   arrival: RevisionAncestry,
   tombstones: readonly RevisionId[],
 ): 'apply' | 'quarantine' {
-  return arrival.deleted || isMadeFrom(arrival, tombstones) ? 'apply' : 'quarantine';
+  return arrival.deleted || !hasDeletion(tombstones) || isMadeFrom(arrival, tombstones) ? 'apply' : 'quarantine';
 }
 
 /**
@@ -88,14 +91,14 @@ export function dropResurrectedLeaves<Leaf extends RevisionAncestry>(
   leaves: readonly Leaf[],
   tombstones: readonly RevisionId[],
 ): readonly Leaf[] {
-  if (tombstones.length === 0) return leaves;
+  if (!hasDeletion(tombstones)) return leaves;
   const isRecreated = leaves.some((leaf) => !leaf.deleted && isMadeFrom(leaf, tombstones));
   return isRecreated ? leaves : leaves.filter((leaf) => leaf.deleted);
 }
 
 /** What the grave of another replica means for this replica's document. */
 export type RemoteGraveReconciliation =
-  /** The document was written anew, or is dead here too. It stays, and its graph takes over the grave's ancestors. */
+  /** The document was never deleted, was written anew, or is dead here too. It stays, and its graph takes over the grave's ancestors. */
   | { readonly kind: 'keep'; readonly graph: RevisionGraph }
   /** The document is dead. `live` are the revisions that go to quarantine; it is empty when none is left alive. */
   | { readonly kind: 'bury'; readonly live: readonly RevisionGraphNode[]; readonly grave: RevisionGraph };
@@ -107,14 +110,18 @@ export function reconcileWithRemoteGrave(here: RevisionGraph, grave: RevisionGra
   const hasUnknownTombstone = grave.leaves.some(
     ({ revision }) => !looksLikeDerivedTombstone(revision) && findRevisionGraphNode(here, revision) === undefined,
   );
-  const isRecreated = live.some((leaf) => descendsFrom(joined, leaf, tombstones));
+  const mayLive = !hasDeletion([...tombstones]) || live.some((leaf) => descendsFrom(joined, leaf, tombstones));
   // A replica that knows as much as the grave forgets the document in its own time.
-  if (isRecreated || (live.length === 0 && !hasUnknownTombstone)) return { kind: 'keep', graph: joined };
+  if (mayLive || (live.length === 0 && !hasUnknownTombstone)) return { kind: 'keep', graph: joined };
   const dead = purgeLeafRevisions(
     joined,
     live.map(({ revision }) => revision),
   );
   return { kind: 'bury', live, grave: trimGraphForGrave(dead) };
+}
+
+function hasDeletion(tombstones: readonly RevisionId[]): boolean {
+  return !tombstones.every(looksLikeDerivedTombstone);
 }
 
 function isMadeFrom({ path, parents = [] }: RevisionAncestry, tombstones: readonly RevisionId[]): boolean {

@@ -121,13 +121,6 @@ async function refuseLargeDocument(world: World, random: SeededRandom, mirror: M
   await expectNamed();
   world.say(`the proxy of ${name} takes ${large} from now on`);
   proxy.rules = rules;
-  if (!mirror.isLeaderless) return;
-  // The limit may have let only the old tombstones of a document pass. The mirror then forgets it, and its live sides wait for an admin.
-  await world.eventually(law, async () => {
-    await acceptQuarantine(world, name);
-    const named = await namedAsMissing(world, mirror);
-    return named.length === 0 ? undefined : `${name} still lacks ${named}`;
-  });
 }
 
 async function purgeReplication(world: World, random: SeededRandom, { database, name }: Mirror): Promise<void> {
