@@ -4,7 +4,7 @@
  * afterwards tells what happened.
  */
 
-import { RequestError } from './client-errors.ts';
+import { RequestError, rethrowAfterWrite } from './client-errors.ts';
 import { basicAuthorization } from './wire.ts';
 
 export interface UserAccountHttpTransport {
@@ -74,7 +74,7 @@ async function isPasswordValid(transport: UserAccountHttpTransport, name: string
     return Boolean(await transport.request(userDocumentPath(name), basicAuthorization(name, password)));
   } catch (error) {
     if (error instanceof RequestError && error.status === 401) return false;
-    throw Object.assign(error as Error, { writeOutcome: 'unknown' });
+    return rethrowAfterWrite(error);
   }
 }
 

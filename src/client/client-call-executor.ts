@@ -173,9 +173,9 @@ export class ClientCallExecutor {
     left: () => CallOptionsWithDeadline,
   ) {
     const { database, mayHaveArrived, write } = request;
-    // A single leader would know the earlier attempt by its key, so its conflict proves that the write did not happen.
-    if (failure instanceof ConflictError && mayHaveArrived && (await this.#seesAllWrites(request, left())))
-      throw failure;
+    const isRetry = write === 'keyed' && mayHaveArrived;
+    // The node has looked for the earlier attempt by its key, and says that no attempt has happened.
+    if (failure instanceof ConflictError && isRetry && (await this.#seesAllWrites(request, left()))) throw failure;
     // A position can be lost for good, with the only node that had it. A client that was promised a session is told once.
     if (rounds >= 1 && hasHttpStatus(failure, 503) && failure.subcode === 'session_not_reached') {
       this.session.forget(database!);
@@ -185,7 +185,7 @@ export class ClientCallExecutor {
     if (isPermanentRequestError(failure) || (wasSent && !this.#hadResponse && rounds >= firstRoundsMax))
       return { leftMs: 0 };
     // If no node says what it is, the caller gets the failure of the write itself.
-    const knowsKeys = mayHaveArrived && write === 'keyed' && (await this.#isTercet(left()).catch(() => false));
+    const knowsKeys = isRetry && (await this.#isTercet(left()).catch(() => false));
     return { knowsKeys, leftMs: left().deadlineMs };
   }
 
@@ -196,7 +196,8 @@ export class ClientCallExecutor {
     request: ClientLibraryRequest,
     options: HttpRequestOptions,
   ): Promise<Response> {
-    const { body, database = '', mayBeOld, method = body ? 'POST' : 'GET', query } = request;
+    const { body, database = '', mayBeOld, mayHaveArrived, method = body ? 'POST' : 'GET', write } = request;
+    const query = write === 'keyed' && mayHaveArrived ? { ...request.query, retry: true } : request.query;
     const after = mayBeOld ? undefined : this.session.positionOf(database);
     const headers = { ...options.headers, ...(after && { 'tercet-after': after }) };
     const content = request.upload?.content ?? options.content;
@@ -225,7 +226,10 @@ export class ClientCallExecutor {
     return { 'idempotency-key': key };
   }
 
-  /** Nodes alter the documents of `_users`, and so do not recognise a repeated write there. */
+  /**
+   * Nodes up to 0.5.0 ignore `retry`, and speak only of the last attempt. Only a single leader has then seen the others, and not in
+   * `_users`, whose documents it alters.
+   */
   async #seesAllWrites({ database = '' }: ClientLibraryRequest, call: Call): Promise<boolean> {
     return (
       database !== '_users' &&

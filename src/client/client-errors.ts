@@ -115,6 +115,11 @@ export function isDefinitelyNotWritten(error: unknown): boolean {
   return code === 'ECONNREFUSED' || code === 'ENOTFOUND';
 }
 
+/** Throws the failure of a step that follows a write of the same call. By itself, such a step would say `did_not_happen`. */
+export function rethrowAfterWrite(error: unknown): never {
+  throw error instanceof TercetError ? Object.assign(error, { writeOutcome: 'unknown' }) : error;
+}
+
 /** Undefined in place of a 404. With `needsDatabase`, a missing database stays an error. */
 export function undefinedIfNotFound<Result>(
   reading: Promise<Result>,

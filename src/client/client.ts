@@ -7,7 +7,7 @@
 import { changePassword, createAccount, deleteAccount, type UserAccountHttpTransport } from './accounts.ts';
 import { ClientCallBatcher } from './client-call-batcher.ts';
 import { ClientCallExecutor, type ClientLibraryRequest, executorOfClient } from './client-call-executor.ts';
-import { hasHttpStatus, RequestError } from './client-errors.ts';
+import { hasHttpStatus, RequestError, rethrowAfterWrite } from './client-errors.ts';
 import type { Call, ClientOptions, SchemaOptions, Settings } from './client-types.ts';
 import { DatabaseClient, type DatabaseClientDependencies } from './database-client.ts';
 import { databaseCreationBody } from './database-creation-body.ts';
@@ -155,11 +155,12 @@ export class TercetClient {
     } catch (error) {
       if (!ifAbsent || !hasHttpStatus(error, 412)) throw error;
       if (settings.fields === undefined) return;
-      const { fields } = await this.#calls.json<Settings>({ ...replicationRequestFor(name), deadlineMs, signal });
+      const reading = this.#calls.json<Settings>({ ...replicationRequestFor(name), deadlineMs, signal });
+      const { fields } = await (error.writeOutcome === 'unknown' ? reading.catch(rethrowAfterWrite) : reading);
       const textOf = (rules: Settings['fields']) => JSON.stringify(Object.entries(rules ?? {}).sort());
       if (textOf(fields) === textOf(settings.fields)) return;
       const reason = `The database exists with the fields ${JSON.stringify(fields ?? {})}. Change them with switchDatabase(name, { fields }).`;
-      throw new RequestError(412, 'file_exists', reason, 'did_not_happen');
+      throw new RequestError(412, 'file_exists', reason, error.writeOutcome);
     }
   }
 
@@ -185,7 +186,7 @@ export class TercetClient {
     const body = databaseCreationBody(settings)?.replication ?? {};
     const { id } = await this.#calls.json<{ id?: string }>({ ...request, method: 'PUT', body, write: 'once' });
     if (id === undefined) return;
-    const end = await waitForStrategySwitch(id, () => this.#calls.json(request), options);
+    const end = await waitForStrategySwitch(id, () => this.#calls.json(request), options).catch(rethrowAfterWrite);
     if (end.kind !== 'succeeded')
       throw new RequestError(409, end.kind, end.reason, end.kind === 'unknown' ? 'unknown' : 'did_not_happen');
   }
@@ -226,9 +227,10 @@ export class TercetClient {
       catchHandlerForStatus(412)(error);
       // The creator may have left the database, or may have been removed.
       await request('GET', `/${name}/_people`, left()).catch((cause) => {
+        if (error.writeOutcome === 'unknown' && !hasHttpStatus(cause, 403)) rethrowAfterWrite(cause);
         catchHandlerForStatus(403)(cause);
         const reason = 'The database with this id exists, and you have no right in it. Choose another id.';
-        throw new RequestError(403, 'forbidden', reason, 'did_not_happen');
+        throw new RequestError(403, 'forbidden', reason, error.writeOutcome);
       });
     });
     return name;

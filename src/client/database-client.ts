@@ -9,7 +9,13 @@ import {
   type ClientLibraryRequest,
   requiredStrategyByClientOption,
 } from './client-call-executor.ts';
-import { ConflictError, invalidCallError, toFailedBulkWriteOutcome, undefinedIfNotFound } from './client-errors.ts';
+import {
+  ConflictError,
+  invalidCallError,
+  rethrowAfterWrite,
+  toFailedBulkWriteOutcome,
+  undefinedIfNotFound,
+} from './client-errors.ts';
 import type {
   Access,
   BulkOutcome,
@@ -163,10 +169,11 @@ export class DatabaseClient<Body extends object> {
     const { sides: done, ...written } = await this.#write<Written & { sides?: string }>(request, options);
     if (done || sides === 'one') return written;
     // The node has deleted one side only, as CouchDB and earlier releases do. A better revision has come later, or was to stay.
-    const rest = await this.get(_id, { ...left(), conflicts: true });
+    const rest = await this.get(_id, { ...left(), conflicts: true }).catch(rethrowAfterWrite);
     if (rest && compareRevisions(rest._rev as RevisionId, _rev as RevisionId) < 0) {
       const deletions = [rest._rev, ...(rest._conflicts ?? [])].map((_rev) => ({ _id, _rev, _deleted: true as const }));
-      const failed = (await this.bulk(deletions, { ...options, ...left() })).find((outcome) => 'error' in outcome);
+      const outcomes = await this.bulk(deletions, { ...options, ...left() }).catch(rethrowAfterWrite);
+      const failed = outcomes.find((outcome) => 'error' in outcome);
       if (failed) throw new ConflictError(409, 'conflict', `A side of "${_id}" stays: ${failed.reason}`, 'unknown');
     }
     return written;
@@ -228,7 +235,9 @@ export class DatabaseClient<Body extends object> {
         document = await changed(await tx.get(id));
         if (document) tx.put(document);
       });
-      return document && written[0] ? { ...document, _rev: written[0].rev } : this.get(id, left());
+      return document && written[0]
+        ? { ...document, _rev: written[0].rev }
+        : this.get(id, left()).catch(rethrowAfterWrite);
     }
     return writeQueue.run(`${this.key} ${id}`, left(), async () => {
       for (let conflicts = 1; ; conflicts++) {
@@ -523,7 +532,8 @@ export class DatabaseClient<Body extends object> {
     // A multi-leader node fails the whole request while it cannot find the `_rev` of one row.
     const isRow = isPlain(document) && (_rev === undefined || calls.session.isSingleLeader(database));
     const batched = await batcher.write(database, _id, isRow ? body : undefined, options);
-    const { left, login, mayHaveArrived, response, row } = batched;
+    const { left, login, response, row } = batched;
+    const mayHaveArrived = batched.mayHaveArrived || row?.error === 'write_outcome_unknown';
     // Sent again, the write could come after a later one of its document, and succeed.
     if (row?.error === 'conflict' && !mayHaveArrived)
       throw new ConflictError(409, row.error, row.reason!, 'did_not_happen');

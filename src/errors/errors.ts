@@ -123,6 +123,8 @@ export interface TercetErrorDetails {
   readonly retryAfterSeconds?: number;
   /** The name of the limit that refuses the request, as the table of limits has it. */
   readonly limit?: string;
+  /** The refusal also proves that no earlier attempt with the same idempotency key has made the write. */
+  readonly coversEarlierAttempts?: boolean;
 }
 
 /** An operating error on its way to a client: one row of the table, with a reason of its own if it has a better one. */
@@ -137,6 +139,7 @@ export class TercetError extends Error {
   /** The limit that refused the request. The metrics count refusals by it. */
   declare readonly limit: string | undefined;
   declare readonly subcode: ErrorSubcode | undefined;
+  declare readonly coversEarlierAttempts: boolean | undefined;
 
   constructor(code: ErrorCode, row: ErrorShape, reason?: string, details: TercetErrorDetails = {}) {
     super(`${row.error}: ${reason ?? row.reason}`);
@@ -148,6 +151,7 @@ export class TercetError extends Error {
     this.retryAfterSeconds = details.retryAfterSeconds;
     this.limit = details.limit ?? row.limit;
     this.subcode = details.subcode;
+    this.coversEarlierAttempts = details.coversEarlierAttempts;
     this.writeOutcome = code === 'write_outcome_unknown' ? 'unknown' : 'did_not_happen';
   }
 }

@@ -51,6 +51,7 @@ import {
   type RevisionFromEditResult,
   readRevisionBodyInBatch,
   resolveAttachmentStubs,
+  wouldRecogniseRepetition,
 } from './edited-revision.ts';
 import { isCoveredByPurge } from './purge-fence.ts';
 import { deleteRemovedRevisionBodies, storeNewRevision, storeWinnerInDocumentHead } from './store-revision.ts';
@@ -93,7 +94,10 @@ export function prepareDocumentEdit(
   const named = baseOf(head, edit);
   const isOvertaken = named === 'conflict' && edit.deleted && head !== undefined && edit.base !== undefined;
   const base = (isOvertaken && findLeafAutoMergedFromRevision(batch, head, edit.base, settings.digest)) || named;
-  if (base === 'conflict' || !hasSeenAllSides(head, edit)) return failed(edit.id, failure('conflict'));
+  if (base === 'conflict' || !hasSeenAllSides(head, edit)) {
+    const coversEarlierAttempts = wouldRecogniseRepetition(batch, head, edit, settings);
+    return failed(edit.id, failure('conflict', undefined, { coversEarlierAttempts }));
+  }
   const made = buildRevisionFromEdit(batch, head, { edit, base }, settings);
   return made.kind === 'failed' ? failed(edit.id, made.error) : { kind: 'valid', head, made };
 }

@@ -10,7 +10,8 @@
  *     the same again                     →  2-b      it is there: 201, also when 3-c was made from it meanwhile
  *     the same, key L                    →  2-d      1-a is no leaf any more: 409
  *
- * One limit: an edit whose revision was stemmed or purged looks new. If it names its base, it is refused as a conflict.
+ * One limit: an edit whose revision was stemmed or purged looks new. If it names its base, it is refused as a conflict. So a
+ * conflict says something of earlier attempts only where `wouldRecogniseRepetition` holds.
  */
 
 import type { AttachmentStub } from '../../document/document.ts';
@@ -157,10 +158,40 @@ export function findIdempotentEditOutcome(
       settings.digest,
     );
     if (tombstone !== head.winner && findRevisionGraphNode(graph, tombstone) !== undefined)
-      return { kind: 'failed', id: edit.id, error: failure('conflict') };
+      return { kind: 'failed', id: edit.id, error: failure('conflict', undefined, { coversEarlierAttempts: true }) };
     return { kind: 'written', id: edit.id, revision };
   }
   return undefined;
+}
+
+/** Whether {@link findIdempotentEditOutcome} would find the revision of an earlier attempt, if there had been one. */
+export function wouldRecogniseRepetition(
+  batch: WriteBatch,
+  head: DocumentHead | undefined,
+  edit: DocumentEdit,
+  settings: RevisionCreationSettings,
+): boolean {
+  const { attachments, base, body, deleted, id, idempotencyKey } = edit;
+  // Under the other strategies, the revision may be at another replica.
+  if (idempotencyKey === undefined || !batch.isSingleLeader || batch.purgeFencesOf(id).length > 0) return false;
+  if (head === undefined) return base === undefined;
+  if (base === undefined) return !hasGapAbove(head.graph, 1) && basesOfCreation(head).length <= RESURRECTIONS_MAX;
+  const baseNode = findRevisionGraphNode(head.graph, base);
+  if (baseNode === undefined || hasGapAbove(head.graph, generationOf(base) + 1)) return false;
+  // A deletion may have been made over a later merge of its base.
+  if (deleted) return !batch.keepsFieldVersions && attachments.length === 0;
+  // The id covers kept attachments and the state of a text. Both come from the base, whose body may be compacted.
+  const text = { edited: body, before: head.body, always: settings.mergesText === true, writer: undefined };
+  if (!baseNode.stored && (head.deleted || editMayNeedCrdtState(text))) return false;
+  return attachments.length === 0 || buildRevisionFromEdit(batch, head, { edit, base }, settings).kind === 'made';
+}
+
+/** Whether the history of a revision above this generation breaks off before it. */
+function hasGapAbove(graph: RevisionGraph, generation: number): boolean {
+  const isMissing = (parent: RevisionId) => findRevisionGraphNode(graph, parent) === undefined;
+  return graph.nodes
+    .slice(0, countRevisionsAboveGeneration(graph.nodes, generation))
+    .some(({ parents }) => parents.length === 0 || parents.some(isMissing));
 }
 
 /** The setting `fields` may have come or gone since the first attempt of an edit. */

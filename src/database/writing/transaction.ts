@@ -10,7 +10,7 @@ import { decideTransaction, type RetriedWriteStatus } from '../../replication/tr
 import type { DocumentEdit } from '../model.ts';
 import type { DocumentHead } from '../storage/records.ts';
 import { applyDocumentEdits, type RevisionWriteSettings } from './apply-writes.ts';
-import { buildRevisionFromEdit, findIdempotentEditOutcome } from './edited-revision.ts';
+import { buildRevisionFromEdit, findIdempotentEditOutcome, wouldRecogniseRepetition } from './edited-revision.ts';
 import { isRetryAfterValidation } from './validation-pending.ts';
 import type { WriteBatch } from './write-batch.ts';
 
@@ -35,13 +35,15 @@ export function tryTransactionInBatch(
   settings: RevisionWriteSettings,
 ): TransactionOutcome {
   const traces = edits.map((edit) => retryStatusOf(batch, edit, settings));
+  // All writes are one entry, so one that was certainly not made proves that none was made.
+  const isNew = edits.some((edit) => wouldRecogniseRepetition(batch, batch.head(edit.id), edit, settings));
   const current = (id: string) => batch.liveWinner(id);
   const decision = decideTransaction({ reads, current, traces });
   switch (decision.kind) {
     case 'commit':
-      return applyAll(batch, edits, settings);
+      return applyAll(batch, edits, settings, isNew);
     case 'conflict':
-      return conflictAt(decision.id);
+      return conflictAt(decision.id, isNew);
     case 'unknown':
       return historyTooShort('whether the transaction was made');
     case 'repeated': {
@@ -56,11 +58,12 @@ function applyAll(
   batch: WriteBatch,
   edits: readonly DocumentEdit[],
   settings: RevisionWriteSettings,
+  isNew: boolean,
 ): TransactionOutcome {
   const revisions: RevisionId[] = [];
   for (const outcome of applyDocumentEdits(batch, edits, settings)) {
     if (outcome.kind === 'written') revisions.push(outcome.revision);
-    else if (outcome.error.code === 'conflict') return conflictAt(outcome.id);
+    else if (outcome.error.code === 'conflict') return conflictAt(outcome.id, isNew);
     else if (!isRetryAfterValidation(outcome)) return outcome;
   }
   return revisions.length < edits.length ? { kind: 'validation_pending' } : { kind: 'written', revisions };
@@ -98,9 +101,9 @@ function earlierRevision(
   return found?.kind === 'failed' ? undefined : found?.revision;
 }
 
-function conflictAt(id: string): TransactionOutcome {
+function conflictAt(id: string, coversEarlierAttempts: boolean): TransactionOutcome {
   const reason = `The document ${JSON.stringify(id)} has changed; the transaction wrote nothing.`;
-  return { kind: 'failed', error: failure('conflict', reason) };
+  return { kind: 'failed', error: failure('conflict', reason, { coversEarlierAttempts }) };
 }
 
 function historyTooShort(what: string): TransactionOutcome {

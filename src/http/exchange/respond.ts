@@ -156,7 +156,7 @@ export function sendErrorResponse(
   // A client that was not told to continue will not send its body, so the start of its next request could not be found.
   if (exchange.expectsContinue && hasRequestBody(request) && !request.complete) exchange.closesConnection = true;
   if (error.limit !== undefined) incrementLimitRefusals(exchange.shared.counters, error.limit);
-  let all = isWrite ? [...headers, 'Tercet-Write', writeOutcome(error)] : headers;
+  let all = isWrite ? [...headers, 'Tercet-Write', writeOutcome(exchange, error)] : headers;
   if (error.subcode !== undefined) all = [...all, 'Tercet-Subcode', error.subcode];
   if (error.retryAfterSeconds !== undefined) all = [...all, 'Retry-After', String(error.retryAfterSeconds)];
   if (error.code === 'not_leader') all = [...all, leaderAddressHeader, leaderAddress(exchange)];
@@ -172,9 +172,17 @@ function leaderAddress(exchange: HttpExchange): string {
   return node.peers.find((peer) => peer.name === leader)?.url ?? '';
 }
 
-/** A defect may have happened after the write, so only errors from the table promise that the write did not happen. */
-function writeOutcome(error: TercetError): FailedWriteOutcome {
-  return error.code === 'internal_server_error' ? 'unknown' : error.writeOutcome;
+function writeOutcome(exchange: HttpExchange, error: TercetError): FailedWriteOutcome {
+  // A defect may have happened after the write, so only errors from the table promise that the write did not happen.
+  if (error.code === 'internal_server_error') return 'unknown';
+  if (!isRetriedWrite(exchange)) return error.writeOutcome;
+  // Nodes alter the documents of `_users`, and so do not recognise an earlier attempt there.
+  return error.coversEarlierAttempts && exchange.segments[0] !== '_users' ? 'did_not_happen' : 'unknown';
+}
+
+/** Whether the client says that an earlier attempt may have arrived. `Tercet-Write` then speaks of all attempts. */
+export function isRetriedWrite({ query }: HttpExchange): boolean {
+  return query.get('retry') === 'true';
 }
 
 /** The row for a failed item inside a larger answer. */

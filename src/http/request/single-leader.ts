@@ -24,6 +24,7 @@ import {
   type ReadWriteIntent,
   type RequestConsistencyOptions,
 } from '../exchange/exchange.ts';
+import { isRetriedWrite } from '../exchange/respond.ts';
 import { explainLostQuorum } from '../exchange/unreachable-peers.ts';
 import { parseRequestedWriteAck } from '../input/ack-parameters.ts';
 import { booleanQueryParameter, integerQueryParameter } from '../input/query-parameters.ts';
@@ -116,6 +117,8 @@ function mayForwardEdit(exchange: HttpExchange, cluster: LeadershipServices): bo
     (method === 'PUT' && id !== undefined && !id.startsWith('_') && below.length === 0);
   const isMultipart = exchange.header('content-type')?.toLowerCase().startsWith('multipart/') === true;
   const isHere = exchange.header(forwardedByNodeHeader) === undefined && cluster.followerWrites === 'forward';
+  // The answer to a forwarded edit does not say whether a conflict covers earlier attempts.
+  if (isRetriedWrite(exchange)) return false;
   return cluster.forwardsEdits && isHere && isDocument && !isMultipart && !name.startsWith('_');
 }
 

@@ -85,10 +85,12 @@ export class QuorumWritePath implements DatabaseWritePath {
     }
     if (unknown.length === 0) return outcomes;
     const again = unknown.map((at) => edits[at]!);
-    await this.#context.catchUp(set, [...new Set(again.map(({ id }) => id))]);
-    const second = await this.#writeInParts(again, options, applyDocumentEdits).catch((error: unknown) => {
+    const fetching = this.#context.catchUp(set, [...new Set(again.map(({ id }) => id))]);
+    const writing = fetching.then(() => this.#writeInParts(again, options, applyDocumentEdits));
+    const second = await writing.catch((error: unknown) => {
       // The error would tell the client that nothing happened, so it counts only for the edits of this try.
-      if (!(error instanceof TercetError) || outcomes.every(({ kind }) => kind === 'failed')) throw error;
+      const isNotBegun = outcomes.every((outcome) => outcome.kind === 'failed' && isCertainlyNotStored(outcome.error));
+      if (!(error instanceof TercetError) || isNotBegun) throw error;
       return again.map(({ id }): EditOutcome => ({ kind: 'failed', id, error }));
     });
     for (const [index, at] of unknown.entries()) outcomes[at] = second[index]!;
@@ -195,8 +197,9 @@ export class QuorumWritePath implements DatabaseWritePath {
       });
     }
     const results = await Promise.allSettled(parts);
-    const refused = results.find((part) => part.status === 'rejected');
-    if (refused !== undefined && results.every((part) => part.status === 'rejected')) throw refused.reason;
+    const errors = results.flatMap((part) => (part.status === 'rejected' ? [part.reason] : []));
+    // One error speaks for the whole request, so a part that may be stored goes first.
+    if (errors.length === results.length) throw errors.find((error) => !isCertainlyNotStored(error)) ?? errors[0];
     return results.flatMap((part, index) => {
       if (part.status === 'fulfilled') return part.value;
       if (!(part.reason instanceof TercetError)) throw part.reason;

@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { buildLeaderlessSettings } from '../../../simulation/leaderless/settings.ts';
 import {
   closeLeaderlessNodes,
@@ -14,6 +14,7 @@ import {
 import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
 import type { QuorumWriteReceipt } from '../../database/writing/write-path.ts';
 import { failure } from '../../errors/errors.ts';
+import { RemoteRevisionApplier } from '../messages/remote-revision-applier.ts';
 
 afterEach(closeLeaderlessNodes);
 
@@ -146,4 +147,27 @@ it('keeps the results of a bulk edit when the disk refuses the second try of an 
   vi.spyOn(database, 'submit').mockImplementationOnce(submit).mockRejectedValue(failure('insufficient_storage'));
   const outcomes = await database.edit([documentEdit('new', {}), documentEdit('other', {}, `1-${'a'.repeat(32)}`)]);
   expect(outcomes).toMatchObject([{ kind: 'written' }, { kind: 'failed', error: { code: 'insufficient_storage' } }]);
+});
+
+describe('a bulk edit that fails in two steps', () => {
+  const unknownBase = documentEdit('other', {}, `1-${'a'.repeat(32)}`);
+
+  it('keeps its results when the fetch of an unknown base fails', async () => {
+    const [n1] = await startLeaderlessNodes(1);
+    const catchUp = vi.spyOn(RemoteRevisionApplier.prototype, 'catchUp').mockRejectedValue(failure('disk_failure'));
+    onTestFinished(() => catchUp.mockRestore());
+    expect(await n1!.database.edit([documentEdit('new', {}), unknownBase])).toMatchObject([
+      { kind: 'written' },
+      { error: { code: 'disk_failure' } },
+    ]);
+  });
+
+  it('has an unknown outcome when the disk refuses one part, and may have stored another', async () => {
+    const [n1] = await startLeaderlessNodes(1);
+    const commit = vi.spyOn(n1!.store, 'commit').mockRejectedValue(failure('write_outcome_unknown'));
+    commit.mockRejectedValueOnce(failure('disk_failure'));
+    const edits = Array.from({ length: 300 }, (_, n) => documentEdit(`d${n}`, {}));
+    await expect(n1!.database.edit(edits)).rejects.toMatchObject({ writeOutcome: 'unknown' });
+    commit.mockRestore();
+  });
 });
