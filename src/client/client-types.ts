@@ -126,7 +126,7 @@ export interface WriteOptions extends Call {
   /**
    * A key for this write alone, up to 255 printable ASCII characters. The client chooses one for its own repeats. Give one to
    * repeat the call yourself, even from another process: the write is done once. CouchDB ignores it.
-   * For `update` and `transact` the key alone counts, whatever the repeat would write, and all users of the database share the keys.
+   * `update` and `transact` know a repeat by its key and its documents, whatever it would write. All users of the database share these keys.
    */
   readonly idempotencyKey?: string;
   /** Single-leader: when the write is acknowledged. */

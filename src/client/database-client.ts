@@ -231,7 +231,7 @@ export class DatabaseClient<Body extends object> {
     };
     if (idempotencyKey !== undefined) {
       let document: Edited | undefined;
-      const { written } = await this.#transact({ ...options, ...left() }, async (tx) => {
+      const { written } = await this.#transact({ ...options, ...left(), updatedId: id }, async (tx) => {
         document = await changed(await tx.get(id));
         if (document) tx.put(document);
       });
@@ -266,6 +266,7 @@ export class DatabaseClient<Body extends object> {
   /**
    * Stores all writes of `work` or none, in a single-leader database. When a document that `work` read has changed, `work` runs
    * again. With an `idempotencyKey`, a repeated call writes nothing and gives the first result, as JSON keeps it.
+   * @throws RequestError 422 when a transaction on other documents has used the key
    * @example
    * await shop.transact(async (tx) => {
    *   const lamp = await tx.get('lamp');
@@ -496,7 +497,10 @@ export class DatabaseClient<Body extends object> {
     return calls.json({ ...request, database }, onAnswer);
   }
 
-  async #transact<Result>(options: WriteOptions, work: (tx: Transaction<Body>) => Promise<Result> | Result) {
+  async #transact<Result>(
+    options: WriteOptions & { readonly updatedId?: Id },
+    work: (tx: Transaction<Body>) => Promise<Result> | Result,
+  ) {
     const left = this.#target.calls.startDeadline(await this.#requireStrategy({ transact: true }, options));
     return runClientTransaction({
       ...options,

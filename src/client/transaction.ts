@@ -1,30 +1,29 @@
 /**
  * Optimistic transactions for `transact` of the client library: the client records what `work` reads and writes, and
- * the leader stores the writes if the reads still hold.
- *
- * A program that repeats a transaction reads other revisions, and so sends another request, which no node could recognise. So a
- * transaction with a key of the program writes one more document, its receipt. A receipt is deleted from the start: no list or query
- * shows it, and a second deletion of it is a conflict, which stops the whole repeat.
+ * the leader stores the writes if the reads still hold. With a key of the program, it also writes a receipt (transaction-receipts.ts).
  */
 
-import { ConflictError, invalidCallError, undefinedIfNotFound } from './client-errors.ts';
+import { ConflictError, invalidCallError, rethrowAfterWrite } from './client-errors.ts';
 import type { Doc, Transaction, WriteOptions, Written } from './client-types.ts';
-import type { DatabaseNameAndCallExecutor } from './document-lists.ts';
 import { backOffAfterConflict, type DocumentWriteQueue } from './document-write-queue.ts';
 import { idAndRevisionOf } from './id-and-revision.ts';
 import { generateAscendingId } from './random-ids.ts';
+import {
+  buildReceipt,
+  type KeyedCall,
+  lookUpReceipt,
+  requireSameTransaction,
+  type TransactionReceipt,
+} from './transaction-receipts.ts';
 import { documentUrlPath } from './url-paths.ts';
-import { awaitWithDeadline, type CallOptionsWithDeadline, nextTask } from './waiting.ts';
+import { awaitWithDeadline, nextTask } from './waiting.ts';
 
-interface TransactionRun<Body, Result>
-  extends DatabaseNameAndCallExecutor,
-    Pick<WriteOptions, 'ack' | 'idempotencyKey'> {
+interface TransactionRun<Body, Result> extends KeyedCall, Pick<WriteOptions, 'ack'> {
   readonly writeQueue: DocumentWriteQueue;
   readonly work: (transaction: Transaction<Body>) => Promise<Result> | Result;
   readonly get: (id: string) => Promise<Doc<Body> | undefined>;
   /** Rejects for a document that must not be written. */
   readonly checked: (edit: object) => Promise<unknown>;
-  readonly left: () => CallOptionsWithDeadline;
 }
 
 interface Ended<Result> {
@@ -51,8 +50,6 @@ interface Edit {
   readonly _deleted?: boolean;
 }
 
-const receiptPrefix = 'idempotency-key:';
-
 export async function runClientTransaction<Body, Result>(run: TransactionRun<Body, Result>): Promise<Ended<Result>> {
   const { database, left, writeQueue } = run;
   const first = await attempt(run);
@@ -70,16 +67,20 @@ export async function runClientTransaction<Body, Result>(run: TransactionRun<Bod
 }
 
 async function attempt<Body, Result>(run: TransactionRun<Body, Result>): Promise<Attempt<Result>> {
-  const { ack, calls, database, idempotencyKey, left } = run;
-  const earlier = await earlierCall(run);
-  if (earlier) return earlier;
-  const { edits, outcome, reads } = await awaitWithDeadline(runWork(run), left());
-  const docs: (Edit & { result?: Result })[] = edits.map((edit) => ({
+  const { ack, calls, database, left } = run;
+  const lookup = await lookUpReceipt<Result>(run);
+  if (lookup?.kind === 'found') {
+    // Only `work` can tell which documents this call is about. Its writes are not sent.
+    const repeat = lookup.receipt.documents && (await awaitWithDeadline(runWork(run), left()).catch(rethrowAfterWrite));
+    return endAsRepeat(lookup.receipt, repeat?.namedIds);
+  }
+  const { edits, namedIds, outcome, reads } = await awaitWithDeadline(runWork(run), left());
+  const docs: Edit[] = edits.map((edit) => ({
     ...edit,
     _rev: edit._rev || reads.get(edit._id) || undefined,
   }));
-  if (outcome.status === 'fulfilled' && idempotencyKey !== undefined)
-    docs.push({ _id: receiptPrefix + idempotencyKey, _deleted: true, result: outcome.value });
+  if (outcome.status === 'fulfilled' && lookup)
+    docs.push(buildReceipt(run, lookup.id, { namedIds, result: outcome.value }));
   const body = { reads: Object.fromEntries(reads), docs };
   const request = { ...left(), database, path: '/_transact', body };
   let written: readonly Written[] = [];
@@ -94,24 +95,13 @@ async function attempt<Body, Result>(run: TransactionRun<Body, Result>): Promise
   }
   if (outcome.status === 'fulfilled') return { kind: 'ended', result: outcome.value, written };
   // An earlier call that was still on its way may have taken the last piece.
-  return (await earlierCall(run)) ?? Promise.reject(outcome.reason);
+  const late = await lookUpReceipt<Result>(run);
+  return late?.kind === 'found' ? endAsRepeat(late.receipt, namedIds) : Promise.reject(outcome.reason);
 }
 
-async function earlierCall<Body, Result>(run: TransactionRun<Body, Result>): Promise<Ended<Result> | undefined> {
-  const { calls, database, idempotencyKey, left } = run;
-  if (idempotencyKey === undefined) return undefined;
-  if (!/^[ -~]{1,255}$/.test(idempotencyKey))
-    throw invalidCallError('idempotencyKey must be 1 to 255 printable ASCII characters.');
-  const path = `/${documentUrlPath(receiptPrefix + idempotencyKey)}`;
-  const reading = calls.json<{ ok?: { _deleted?: true; result: Result } }[]>({
-    ...left(),
-    database,
-    path,
-    query: { open_revs: 'all' },
-  });
-  // A live document with this id is somebody's own. The receipt is then in conflict with it, and nothing is written.
-  const receipt = (await undefinedIfNotFound(reading, true))?.find(({ ok }) => ok?._deleted)?.ok;
-  return receipt && { kind: 'ended', result: receipt.result, written: [] };
+function endAsRepeat<Result>(receipt: TransactionReceipt<Result>, namedIds: readonly string[] = []): Ended<Result> {
+  requireSameTransaction(receipt, namedIds);
+  return { kind: 'ended', result: receipt.result as Result, written: [] };
 }
 
 /** Runs `work` once. There are no edits if it fails, or if it returns while a part of it still runs. */
@@ -119,6 +109,11 @@ async function runWork<Body, Result>({ checked, get, work }: TransactionRun<Body
   const fetched = new Map<string, ReturnType<typeof get>>();
   const reads = new Map<string, string | null>();
   const edits = new Map<string, Edit>();
+  // A repeat may choose other ids for new documents, so only those count that `work` reads or replaces.
+  const namedIds = () => [
+    ...fetched.keys(),
+    ...[...edits.values()].flatMap(({ _id, _rev }) => (_rev && !fetched.has(_id) ? _id : [])),
+  ];
   let uses = 0;
   let openReads = 0;
   let isClosed = false;
@@ -158,8 +153,13 @@ async function runWork<Body, Result>({ checked, get, work }: TransactionRun<Body
       );
     isClosed = true;
     await Promise.all([...edits.values()].map(checked));
-    return { reads, edits: [...edits.values()], outcome: { status: 'fulfilled', value } as const };
+    return {
+      reads,
+      edits: [...edits.values()],
+      namedIds: namedIds(),
+      outcome: { status: 'fulfilled', value } as const,
+    };
   } catch (reason) {
-    return { reads: new Map(reads), edits: [], outcome: { status: 'rejected', reason } as const };
+    return { reads: new Map(reads), edits: [], namedIds: namedIds(), outcome: { status: 'rejected', reason } as const };
   }
 }

@@ -80,10 +80,52 @@ describe('a key of the program', () => {
     await items.update('a', () => ({ n: 5 }));
     await node.databases.get(name).compact();
     const restarted = scene.connect().database<Item>(name);
-    expect(await restarted.transact((tx) => take(tx, 'b'), once)).toBe(90);
+    expect(await restarted.transact((tx) => take(tx, 'a'), once)).toBe(90);
     expect(await stock()).toEqual([5, 100]);
     await restarted.transact((tx) => take(tx, 'b'), { idempotencyKey: 'pay 18' });
     expect(await stock()).toEqual([5, 90]);
+  });
+
+  it('refuses a transaction on other documents, also one that fails or only replaces', async () => {
+    const { items, stock } = await shop();
+    await items.transact((tx) => take(tx, 'a'), once);
+    const other = (await items.get('b'))!;
+    const works = [
+      (tx: Transaction<Item>) => take(tx, 'b'),
+      (tx: Transaction<Item>) => take(tx, 'b', 200),
+      (tx: Transaction<Item>) => tx.remove(other),
+    ];
+    for (const work of works)
+      await expect(items.transact<unknown>(work, once)).rejects.toMatchObject({
+        status: 422,
+        error: 'idempotency_key_reused',
+      });
+    expect(await stock()).toEqual([90, 100]);
+  });
+
+  it('knows a repeat that goes on to other documents, or names its new ones otherwise', async () => {
+    const { items, stock } = await shop();
+    const anyPiece = (tx: Transaction<Item>) => take(tx, 'a', 100).catch(() => take(tx, 'b', 100));
+    const order = (tx: Transaction<Item>) => tx.put({ _id: `order ${crypto.randomUUID()}`, n: 1 });
+    for (const _ of upTo(2)) {
+      await items.transact(anyPiece, once);
+      await items.transact(order, { idempotencyKey: 'order' });
+    }
+    expect(await stock()).toEqual([0, 100, 1]);
+  });
+
+  it('counts once between this client and the receipts of 0.5.0', async () => {
+    const { items, name, stock } = await shop();
+    const receipt = (key: string, fields = {}) => ({ _id: `idempotency-key:${key}`, _deleted: true, ...fields });
+    await scene.post(`/${name}/_transact`, { docs: [receipt('updated'), receipt('taken', { result: 7 })] });
+    const update = (idempotencyKey: string) => items.update('a', (now) => ({ n: now!.n + 1 }), { idempotencyKey });
+    expect(await update('updated')).toMatchObject({ n: 100 });
+    expect(await items.transact((tx) => take(tx, 'b'), { idempotencyKey: 'taken' })).toBe(7);
+    // An update has no result, so it cannot have left that receipt.
+    await update('taken');
+    await update('new');
+    expect(await stock()).toEqual([102, 100]);
+    await expect(scene.post(`/${name}/_transact`, { docs: [receipt('new')] })).rejects.toThrow('conflict');
   });
 
   it('makes repeats count once that run at the same time, also when they write new documents', async () => {

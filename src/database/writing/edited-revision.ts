@@ -134,7 +134,7 @@ function stubFinder(
   };
 }
 
-/** The outcome of an edit that was done before. Undefined when it was not, or when it has no key. */
+/** The outcome of an edit whose revision was made before. Undefined when it was not, or when it has no key. */
 export function findIdempotentEditOutcome(
   batch: WriteBatch,
   head: DocumentHead,
@@ -150,6 +150,9 @@ export function findIdempotentEditOutcome(
     if (made.kind === 'failed') continue;
     const revision = findWithOrWithoutRules(graph, made.revision);
     if (revision === undefined) continue;
+    // The id does not cover the content types of attachments, so it cannot keep two such edits apart.
+    if (hasOtherContentTypes(batch, head, revision, made.stubs))
+      return { kind: 'failed', id: edit.id, error: failure('conflict') };
     // A lost leader made the revision, and other writes overtook it before it came back. It is in the history, but the
     // document has never shown it.
     const tombstone = overtakenRevisionTombstoneId(
@@ -162,6 +165,18 @@ export function findIdempotentEditOutcome(
     return { kind: 'written', id: edit.id, revision };
   }
   return undefined;
+}
+
+function hasOtherContentTypes(
+  batch: WriteBatch,
+  head: DocumentHead,
+  revision: RevisionId,
+  stubs: readonly AttachmentStub[],
+): boolean {
+  if (stubs.length === 0) return false;
+  const types = new Map(stubs.map(({ contentType, name }) => [name, contentType]));
+  const stored = readRevisionBodyInBatch(batch, head, revision)?.attachments ?? [];
+  return stored.some(({ contentType, name }) => types.get(name) !== contentType);
 }
 
 /** Whether {@link findIdempotentEditOutcome} would find the revision of an earlier attempt, if there had been one. */

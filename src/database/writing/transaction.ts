@@ -47,6 +47,9 @@ export function tryTransactionInBatch(
     case 'unknown':
       return historyTooShort('whether the transaction was made');
     case 'repeated': {
+      // Another transaction has made the same revisions, with other content types.
+      const other = edits.find((edit, at) => traces[at] === 'not_made' && isRefusedAsRepetition(batch, edit, settings));
+      if (other !== undefined) return conflictAt(other.id, false);
       const revisions = edits.flatMap((edit) => earlierRevision(batch, edit, settings) ?? []);
       if (revisions.length < edits.length) return historyTooShort('all revisions that the transaction has made');
       return { kind: 'repeated', revisions };
@@ -74,6 +77,12 @@ function retryStatusOf(batch: WriteBatch, edit: DocumentEdit, settings: Revision
   if (head === undefined || edit.idempotencyKey === undefined) return 'not_made';
   if (findIdempotentEditOutcome(batch, head, edit, settings)?.kind === 'written') return 'made';
   return isForgotten(head, edit) ? 'forgotten' : 'not_made';
+}
+
+function isRefusedAsRepetition(batch: WriteBatch, edit: DocumentEdit, settings: RevisionWriteSettings): boolean {
+  const head = batch.head(edit.id);
+  const found = head && findIdempotentEditOutcome(batch, head, edit, settings);
+  return found?.kind === 'failed' && found.error.code === 'conflict';
 }
 
 /** Whether stemming or compaction has removed the facts by which the revision of the edit would be recognised. */
