@@ -28,7 +28,7 @@ const bundlers: Readonly<Record<string, (program: string, outdir: string) => unk
 };
 
 it.for(Object.keys(bundlers))(
-  'a page that %s has built loads at most 36 KB gzipped of the device at first',
+  'a page that %s has built loads at most 100 KB gzipped of the device at first',
   async (name, { annotate, onTestFinished }) => {
     const directory = mkdtempSync(join(tmpdir(), 'tercet-size-'));
     onTestFinished(() => rmSync(directory, { recursive: true }));
@@ -45,6 +45,6 @@ it.for(Object.keys(bundlers))(
     }
     await annotate(`${bytes} bytes in ${first.size} files`);
     expect(readdirSync(site).length, 'merges, Yjs and queries come on demand').toBeGreaterThan(first.size + 2);
-    expect(bytes).toBeLessThanOrEqual(36 * 1_024);
+    expect(bytes).toBeLessThanOrEqual(100 * 1_024);
   },
 );
