@@ -139,7 +139,7 @@ export class TercetError extends Error {
   /** The limit that refused the request. The metrics count refusals by it. */
   declare readonly limit: string | undefined;
   declare readonly subcode: ErrorSubcode | undefined;
-  declare readonly coversEarlierAttempts: boolean | undefined;
+  declare readonly coversEarlierAttempts?: boolean | undefined;
 
   constructor(code: ErrorCode, row: ErrorShape, reason?: string, details: TercetErrorDetails = {}) {
     super(`${row.error}: ${reason ?? row.reason}`);
