@@ -118,6 +118,24 @@ it('a node that was killed or cut off is ready only with the writes that it miss
     expect(world.story.join()).not.toContain(givesUp);
   }));
 
+it.each([
+  ['the cluster', [none, none, none]],
+  ['its region', ['east', 'west', 'west']],
+] as const)('a follower of %s becomes ready although nobody writes and its own links open late', (_, regions) =>
+  expectToHoldOn(regions, async (world) => {
+    await create(world, { notes: 'strategy=multi-leader' });
+    for (const host of world.cluster.members) {
+      await Operator.of(world).untilCalm();
+      await host.stop();
+      await world.time.wait(3_000);
+      const dialOnTime = world.network.delayDials(`${host.name}.test`, 1_500);
+      await startAll(world, [host]);
+      dialOnTime();
+    }
+    expect(world.story.join()).not.toContain(givesUp);
+  }),
+);
+
 it('steady writes do not keep a node unready, it serves meanwhile, and later lag does not count', () =>
   expectToHoldOn([none, none, none], async (world) => {
     const { away, writer } = await rolesOf(world);

@@ -5,8 +5,8 @@
  * that its leader has committed. It is looked at again after each change of leader, because it may have been cut off. Lag alone
  * does not count, or a burst of writes would take all followers from a load balancer at once.
  *
- * Only appends and snapshot offers carry the leader's commit index. A follower that starts gets one of them after the first
- * heartbeat, also in an idle group.
+ * Only appends and snapshot offers carry the leader's commit index. A follower that starts asks for one of them at each
+ * heartbeat until it comes, so it gets one also in an idle group.
  */
 
 import type { RaftNotice } from './raft/events.ts';

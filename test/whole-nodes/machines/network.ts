@@ -18,6 +18,7 @@ export class Network {
   readonly #random: SeededRandom;
   readonly #ports = new Map<string, (socket: Socket) => void>();
   readonly #cuts = new Set<(from: string, to: string) => boolean>();
+  readonly #dialDelayMs = new Map<string, number>();
   /** The deliveries that wait for a cut to heal. */
   readonly #held: (() => void)[] = [];
 
@@ -33,6 +34,12 @@ export class Network {
       this.#cuts.delete(isCut);
       for (const deliver of this.#held.splice(0)) deliver();
     };
+  }
+
+  /** The connections that a host dials open late, while those to it open on time. @returns a function that ends the delay */
+  delayDials(host: string, delayMs: number): () => void {
+    this.#dialDelayMs.set(host, delayMs);
+    return () => void this.#dialDelayMs.delete(host);
   }
 
   /** The network of one process. When the process has `ended`, its connections close, and it reaches nobody. */
@@ -64,7 +71,8 @@ export class Network {
   #socket(from: string, to: string, other?: Socket): Socket {
     const packets: Packet[] = [];
     const delayMsMax = () => 4 + (this.extraDelayMs.get(from) ?? 0) + (this.extraDelayMs.get(to) ?? 0);
-    const travel = () => this.#clock.after(this.#random.between(1, delayMsMax()), arrive);
+    const lateMs = () => (packets[0] === 'open' && this.#dialDelayMs.get(from)) || 0;
+    const travel = () => this.#clock.after(lateMs() + this.#random.between(1, delayMsMax()), arrive);
     const arrive = () => {
       if ([...this.#cuts].some((isCut) => isCut(from, to))) return void this.#held.push(travel);
       for (const packet of packets.splice(0)) {

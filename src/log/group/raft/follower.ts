@@ -46,12 +46,16 @@ function followLeader(raft: RaftState, leader: NodeId): void {
   resetElectionTimer(raft);
 }
 
+function recordLogCompared({ role }: RaftState): void {
+  if (role.kind === 'follower') role.isLogCompared = true;
+}
+
 export function receiveLeaderHeartbeat(raft: RaftState, from: NodeId, { commit, round }: RaftHeartbeatRequest): void {
-  const before = raft.role;
   followLeader(raft, from);
-  // The leader may wait until this replica has fetched a snapshot. A restart made the replica forget that, and a rejection
-  // reminds the leader.
-  if (raft.role !== before)
+  // A leader does not notice that a member has restarted. It may see no reason for an append, which alone tells its commit index,
+  // or wait for a snapshot that the member has forgotten. A rejection makes a leader of any release probe the member's log. The
+  // rejection or the leader's answer may be lost, so each heartbeat gets one until that answer has come.
+  if (raft.role.kind === 'follower' && !raft.role.isLogCompared)
     rejectAppend(raft, from, { index: offsetLogIndex(lastLogIndex(raft.log), 1), term: raft.term });
   // The leader tells a member no higher commit index than that member has confirmed. Between two restarts, a log gets shorter
   // only where the leader's entries or snapshot replace it.
@@ -64,6 +68,7 @@ export function receiveLeaderHeartbeat(raft: RaftState, from: NodeId, { commit, 
 export function receiveAppendEntries(raft: RaftState, from: NodeId, request: AppendEntriesRequest): void {
   followLeader(raft, from);
   const check = checkConsistency(raft, request);
+  if (check.kind !== 'gap') recordLogCompared(raft);
   switch (check.kind) {
     case 'diverged':
       // Any snapshot of the leader will do. It may have none as new as this entry, because it may wait for this replica to
@@ -147,6 +152,7 @@ function rejectAppend(raft: RaftState, leader: NodeId, { index, term }: LogPosit
 /** The leader's log does not reach back to this replica. A witness has no documents, so it needs only the position. */
 export function receiveSnapshotOffer(raft: RaftState, from: NodeId, { point }: SnapshotOfferMessage): void {
   followLeader(raft, from);
+  recordLogCompared(raft);
   if (point.index <= raft.commit && isMembershipOfCurrentLineage(currentMembershipOf(raft), raft.lineage)) {
     sendRaftMessageWhenDurable(raft, from, { kind: 'append_accepted', match: raft.commit });
     return;

@@ -12,7 +12,7 @@ import { createFollowerReadIndexState, refusePendingFollowerReads, refusePending
 import type { FollowerRole, RaftRoleState, RaftState } from './state.ts';
 
 export function createFollowerRole(leader: NodeId | undefined): FollowerRole {
-  return { kind: 'follower', leader, reads: createFollowerReadIndexState() };
+  return { kind: 'follower', leader, isLogCompared: false, reads: createFollowerReadIndexState() };
 }
 
 /** Follows in `term`, which is the current one or a later one. */

@@ -79,6 +79,8 @@ export interface FollowerRole {
   readonly kind: 'follower';
   /** Undefined until a leader was heard in this term. */
   leader: NodeId | undefined;
+  /** Whether this leader has found where the two logs agree, or that this replica needs a snapshot. */
+  isLogCompared: boolean;
   readonly reads: FollowerReadIndexState;
 }
 
