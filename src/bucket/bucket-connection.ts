@@ -7,6 +7,7 @@
 
 import { type ObjectRequestOptions, type ObjectStore, ObjectStoreError } from '../objects/object-store.ts';
 import type { Clock } from '../runtime/ports.ts';
+import { awaitUnlessAborted } from '../runtime/timeouts.ts';
 
 const slowAfterMs = 1_000;
 const probeMsMax = 4_000;
@@ -23,6 +24,8 @@ export class BucketConnection {
   readonly #clock: Clock;
   readonly #wantProbe: () => void;
   readonly #open = new Set<AbortController>();
+  /** The requests that have failed here, and that the store has not ended yet. Nothing can interrupt a call of a file system. */
+  #stuckRequests = 0;
   #isClosed = false;
 
   constructor(store: ObjectStore, clock: Clock, wantProbe: () => void) {
@@ -93,12 +96,22 @@ export class BucketConnection {
 
   async #request<Result>(msMax: number, work: (options: ObjectRequestOptions) => Promise<Result>): Promise<Result> {
     if (this.#isClosed) throw new ObjectStoreError('unavailable', 'The node is closing.');
+    // Each stuck call holds one of the few threads that the node's own disk needs, too.
+    if (this.#stuckRequests > 0 && this.outage !== undefined) throw this.outage;
     const request = new AbortController();
     const late = `${this.store.location} has not answered within ${msMax / 1_000} s.`;
     const cancel = this.#clock.after(msMax, () => request.abort(new ObjectStoreError('unavailable', late)));
     this.#open.add(request);
+    const { signal } = request;
+    const working = work({ signal });
     try {
-      return await work({ signal: request.signal });
+      const done = await awaitUnlessAborted(signal, () => working.then((result) => ({ result })));
+      if (done !== undefined) return done.result;
+      this.#stuckRequests += 1;
+      void Promise.allSettled([working]).then(() => {
+        this.#stuckRequests -= 1;
+      });
+      throw signal.reason;
     } finally {
       this.#open.delete(request);
       cancel();

@@ -90,14 +90,19 @@ export class BucketMonitor {
     return this.#record;
   }
 
-  /** @throws OptionsError for a bucket that refuses, and for a silent one that the cluster has never used */
+  /**
+   * A node that has used its bucket starts without it, because an expired token or the page of a proxy looks like a wrong option.
+   * Invariant 3 keeps it from writing there meanwhile.
+   * @throws OptionsError if the cluster has no bucket yet and this one fails, or if it has another one and this one refuses
+   */
   async start(): Promise<void> {
     const databases = this.#context.databases();
     const onChange = (name: string) => name === '_users' && this.#hasRecordChanged() && this.#task.wakeSoon();
     await this.#readRecord();
     if (!this.#isWitness) await this.#probe();
     const outage = this.connection?.outage;
-    if (outage !== undefined && (outage.kind === 'refused' || this.#record === undefined))
+    const isWrong = outage?.kind === 'refused' && this.explainMismatch() !== undefined;
+    if (outage !== undefined && (this.#record === undefined || isWrong))
       throw new OptionsError(`The bucket for attachments (--attachments) cannot be used. ${outage.message}`);
     this.#stopListening = [databases.onCommit(onChange), databases.follow(onChange)];
     this.#task.wake();

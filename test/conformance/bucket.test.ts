@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { expect, type TestContext, test } from 'vitest';
 import { type OpenOptions, openNode, type S3Options, type TercetNode } from '../../src/node.ts';
 import { freePorts } from '../ports.ts';
-import { type S3Mock, startS3Mock } from '../support/s3-mock.ts';
+import { type S3Mock, type S3MockFault, startS3Mock } from '../support/s3-mock.ts';
 import { create, openNodes, until } from './linked-nodes.ts';
 import { ask } from './node-requests.ts';
 import { ok, openWorld } from './replication-world.ts';
@@ -188,7 +188,7 @@ test('a witness with --attachments waits for no record, and starts during an out
   await world.openNode('w', own);
 });
 
-test('a wrong key or bucket stops the start, and an outage does so only before the first use', async (context) => {
+test('a wrong key, a wrong bucket or an outage stops the start of a node that has not used that bucket', async (context) => {
   const { mock, options } = await openBucket(context);
   const dataDirectory = newDirectory(context);
   const wrongKey = { ...options, s3: { ...options.s3, secret: 'wrong' } };
@@ -198,9 +198,57 @@ test('a wrong key or bucket stops the start, and an outage does so only before t
   expect(formatOf(dataDirectory)).toBe(2);
   await (await open(context, { ...options, dataDirectory })).close();
   expect(formatOf(dataDirectory)).toBe(3);
+  await expect(open(context, { ...options, attachments: 's3://other/app', dataDirectory })).rejects.toThrow(/other/);
   await mock.close();
   await expect(open(context, options)).rejects.toThrow(mock.endpoint.slice('http://'.length));
   expect((await bucketOf(await open(context, { ...options, dataDirectory }))).state).toBe('failing');
+});
+
+const troubles: readonly { name: string; fault: S3MockFault; problem: string }[] = [
+  { name: 'a proxy answers 522', fault: { status: 522, body: '<html>' }, problem: 'HTTP 522' },
+  { name: 'a proxy answers 404', fault: { status: 404, body: 'not found' }, problem: 'HTTP 404' },
+  { name: 'a proxy answers 200', fault: { status: 200, body: randomBytes(99) }, problem: 'HTTP 200' },
+  { name: 'the token has expired', fault: { status: 403, code: 'ExpiredToken' }, problem: 'has expired' },
+  { name: 'the store is silent', fault: 'silence', problem: 'has not answered' },
+];
+
+test.concurrent.for(troubles)('a node that has used its bucket starts while $name', async (trouble, context) => {
+  const { mock, options } = await openBucket(context);
+  const [dataDirectory, content] = [newDirectory(context), randomBytes(300_000)];
+  const first = await open(context, { ...options, dataDirectory });
+  await upload(first, '/db/before/file', content);
+  await first.close();
+  mock.requests.length = 0;
+  mock.fault = () => trouble.fault;
+
+  const node = await open(context, { ...options, dataDirectory });
+  const problem = expect.stringContaining(trouble.problem);
+  expect(await bucketOf(node)).toMatchObject({ state: 'failing', problem });
+  for (const path of ['/readyz', '/db/before']) expect((await ask(node, `GET ${path}`)).status).toBe(200);
+  expect(await ask(node, 'GET /db/before/file')).toMatchObject({ status: 503, json: { reason: problem } });
+  await upload(node, '/db/during/file', randomBytes(300_000));
+  expect(mock.requests.filter(({ action }) => action !== 'list')).toEqual([]);
+
+  mock.fault = undefined;
+  await untilState(node, 'active');
+  expect(await has(node, '/db/before/file', content)).toBe(true);
+});
+
+test('a node that has started without its bucket does not write there if another cluster owns it by then', async (context) => {
+  const { mock, options } = await openBucket(context);
+  const dataDirectory = newDirectory(context);
+  const first = await open(context, { ...options, dataDirectory });
+  await untilState(first, 'active');
+  await first.close();
+  mock.objects.set('app/owner/000002', Buffer.from('{"cluster":"other","id":"other"}\n'));
+  mock.requests.length = 0;
+  mock.fault = () => ({ status: 522 });
+  const node = await open(context, { ...options, dataDirectory });
+  await upload(node, '/db/during/file', randomBytes(300_000));
+  mock.fault = undefined;
+  await untilState(node, 'foreign');
+  await upload(node, '/db/after/file', randomBytes(300_000));
+  expect(mock.requests.filter(({ action }) => action === 'put' || action === 'delete')).toEqual([]);
 });
 
 test('a key that may only read is named before the first upload', async (context) => {

@@ -7,9 +7,9 @@ import { type ObjectRequestOptions, type ObjectStore, ObjectStoreError } from '.
 import { sleepUnlessAborted } from '../../../src/runtime/sleep.ts';
 import type { HeldTime } from './held-time.ts';
 
-/** `lossy`: the store does its work, and the answer is lost. */
+/** `lossy`: the store does its work, and the answer is lost. `refusing`: as with an expired token. */
 export interface BucketFault {
-  readonly kind: 'down' | 'silent' | 'lossy';
+  readonly kind: 'down' | 'silent' | 'lossy' | 'refusing';
   /** Default: all machines. */
   readonly hosts?: readonly string[];
 }
@@ -45,6 +45,7 @@ export class Bucket {
       signal.throwIfAborted();
       if (fault === undefined && !ended.aborted) return work();
       if (fault === 'lossy' && !ended.aborted) await work();
+      if (fault === 'refusing') throw new ObjectStoreError('refused', `${store.location} refuses the key.`);
       throw new ObjectStoreError('unavailable', `${store.location} does not answer.`);
     };
     const write: typeof request = (work, options) => {

@@ -9,7 +9,7 @@ export const step: Step = {
   needsBucket: true,
   async run(world, random) {
     const hosts = random.chance(0.3) && [random.pick(world.cluster.members).name];
-    const fault = { kind: random.pick(['down', 'silent', 'lossy'] as const), ...(hosts && { hosts }) };
+    const fault = { kind: random.pick(['down', 'silent', 'lossy', 'refusing'] as const), ...(hosts && { hosts }) };
     const fail = async () => {
       await world.time.wait(random.between(0, 100));
       world.say(`the bucket is ${fault.kind} for ${hosts || 'all nodes'}`);
