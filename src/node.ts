@@ -20,13 +20,14 @@ import { BackupCatchUp } from './cluster/backup-catch-up.ts';
 import { CatchUpWaiter } from './cluster/catch-up-waiter.ts';
 import { ClusterNode } from './cluster/cluster.ts';
 import { PullFromPeersProgress } from './cluster/copy-progress-tracker.ts';
+import { MemberReleases } from './cluster/member-releases.ts';
 import { NodeRemovalDriver } from './cluster/node-removal-driver.ts';
 import { openClusterRaftLog } from './cluster/open-cluster-log.ts';
 import { addReadinessGuardsToWrites } from './cluster/readiness/guarded-writes.ts';
 import { EmptyNodeBootstrapper } from './cluster/readiness/node-bootstrapper.ts';
 import { openReadinessStageTracker } from './cluster/readiness/stage-tracker.ts';
 import { StartupCatchUp } from './cluster/readiness/startup-catch-up.ts';
-import { createContentLoggingCheck } from './cluster/release-checks.ts';
+import { doAllPeersLogContents } from './cluster/release-gates.ts';
 import { StrategySwitchManager } from './cluster/switching/switch-manager.ts';
 import { createTemplateUpdates } from './cluster/template-updates.ts';
 import { LiveDocumentRegistry } from './collaborate/live-document-registry.ts';
@@ -43,6 +44,7 @@ import { openLeaderlessStrategy } from './leaderless/open-leaderless.ts';
 import { ReplicaPlacementReconciler } from './leaderless/owners/owner-reconciler.ts';
 import { RaftGroupRouter } from './log/group/group-router.ts';
 import { buildNodeId, diskIdOfNodeId } from './log/group/node-id.ts';
+import type { RaftGroup } from './log/group/raft-group.ts';
 import { RaftLogSubsystem } from './log/replicated-log.ts';
 import { MultiLeaderStrategy } from './multi-leader/multi-leader-strategy.ts';
 import { RegionManager } from './multi-leader/regions/region-manager.ts';
@@ -170,9 +172,11 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   const databases = parts.add(createLocalDatabases({ ...ports, store, bucket }, functions));
   const stage = await openReadinessStageTracker(store, { hasPeers: addresses.peers().length > 0 });
   const { clusterUuid } = identity;
-  const base = { ...ports, ...network, store, stage, functions, databases, clusterUuid };
   const peers = () => addresses.peers();
   const peerNames = () => peers().map((peer) => peer.name);
+  const clusterGroup = (): RaftGroup => clusterLog.group;
+  const releases = new MemberReleases({ ...ports, ...network, databases, peers: peerNames, group: clusterGroup });
+  const base = { ...ports, ...network, store, stage, functions, databases, clusterUuid, releases };
   const isInTouch = (peer: string) => transport.linkState(peer).kind === 'up';
 
   // The three paths of a write: the cluster's log, the region's log, a quorum.
@@ -222,6 +226,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   );
   const content = { openRecovery: singleLeader.openRecovery, region: () => region.id(), keepsDropped };
   await region.open(parts.add(await openClusterRaftLog(cluster, clusterLog, { ...clusterContext, ...content })));
+  parts.add(releases);
   parts.add(bucket);
 
   // Copying and repair between replicas.
@@ -396,7 +401,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   parts.add(new ReplacedReplicaMerger({ ...base, scheduler: replications.scheduler, moving }));
   parts.add(new ReplicatorDatabaseMigration({ ...replicatorContext, peers }));
   parts.add(drops);
-  const doAllLeadersLogContents = createContentLoggingCheck({ ...base, peers: peerNames });
+  const doAllLeadersLogContents = () => doAllPeersLogContents(releases, peerNames());
   parts.add({ start: () => databases.compactions.start({ ...settings, doAllLeadersLogContents }) });
 
   // A node that closes first stores its live documents, while there is a leader. Then it hands over, and answers its last requests.

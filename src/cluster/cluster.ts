@@ -17,7 +17,7 @@ import type {
 } from '../database/model.ts';
 import type { DatabaseSettings } from '../database/settings.ts';
 import type { DatabaseWritePath } from '../database/writing/write-path.ts';
-import { databaseNotFoundError, failure, toUnknownOutcomeError } from '../errors/errors.ts';
+import { assert, databaseNotFoundError, failure, toUnknownOutcomeError } from '../errors/errors.ts';
 import type { VoterAgesForOwnerCount } from '../leaderless/core/desired-replica-count.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import type { RaftCommand, StrategySwitchRaftCommand } from '../log/catalog/raft-commands.ts';
@@ -49,8 +49,9 @@ import type {
 import type { NodeAddressBook } from './address-book.ts';
 import { DatabaseCountLimiter } from './database-count-limiter.ts';
 import { type LeaderPromotionOptions, promoteSelfToLeader } from './leader-promotion.ts';
+import type { MemberReleases } from './member-releases.ts';
 import { ClusterMembershipAdmin } from './membership-admin.ts';
-import { requirePeersKnowFieldRules } from './release-checks.ts';
+import { requireNodesKnowFieldRules } from './release-gates.ts';
 
 const APPLY_MS_MAX = 10_000;
 const droppedMeanwhile =
@@ -69,6 +70,8 @@ export interface ClusterNodeContext {
   readonly peerHeaders: ClusterServices['peerHeaders'];
   /** Asks the node at that URL for its leader; see fetchLeaderKnownToPeer. Absent: no node can be asked. */
   readonly fetchLeader?: (url: string) => Promise<string | null | undefined>;
+  /** Absent: the cluster is opened without HTTP, so no request needs them. */
+  readonly releases?: MemberReleases | undefined;
   /** Default: that of the limits. */
   readonly databasesMax?: number;
   /** Chooses the N nodes that will hold a new leaderless database. */
@@ -187,11 +190,16 @@ export class ClusterNode extends RaftLeaderTracker implements ClusterServices {
 
   /** @param hasPassedBefore true for the rules of a template, which were checked when it was written */
   requireFieldRuleSupport(hasPassedBefore = false): Promise<void> {
-    const { databases, transport } = this.#context;
-    const { id, members } = this.#group.status();
-    const peers = members.filter((member) => member.id !== id && member.kind !== 'witness').map(({ name }) => name);
+    const { databases, releases } = this.#context;
+    assert(releases !== undefined, 'a node that takes requests knows the releases of its members');
+    const { members } = this.#group.status();
+    const nodes = members.filter(({ kind }) => kind !== 'witness').map(({ name }) => name);
     const isInUse = hasPassedBefore || databases.names().some((name) => databases.get(name).fieldRules());
-    return requirePeersKnowFieldRules(transport, peers, isInUse);
+    return requireNodesKnowFieldRules(releases, nodes, isInUse);
+  }
+
+  releaseOf(node: string): string | undefined {
+    return this.#context.releases?.releaseOf(node);
   }
 
   /** Creates a database of the group. A database of this node alone that has the same name is renamed. */

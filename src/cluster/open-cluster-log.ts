@@ -12,7 +12,8 @@ import { planClusterSnapshotInstall } from '../log/state-transfer/snapshot-insta
 import type { NodeAddressBook } from './address-book.ts';
 import type { ClusterNode } from './cluster.ts';
 import { syncPeerLinksWithMembers } from './member-links.ts';
-import { type SystemDatabaseCreatorContext, startSystemDatabaseCreator } from './system-databases.ts';
+import type { MemberReleases } from './member-releases.ts';
+import { startSystemDatabaseCreator } from './system-databases.ts';
 
 /** Far less than the ticks after which a node elects, because clocks drift and each side may begin to count within a tick. */
 const leaseTicksMax = 8;
@@ -30,7 +31,7 @@ export interface OpenClusterRaftLogOptions extends RaftLogSubsystemContext {
   readonly fetchMembership: (url: string) => Promise<CommittedMembership | undefined>;
   readonly region?: () => string | undefined;
   readonly keepsDropped?: CatalogStateMachineContext['keepsDropped'];
-  readonly isUpgraded?: SystemDatabaseCreatorContext['isUpgraded'];
+  readonly releases?: MemberReleases;
   /** Makes the function that brings back the writes of a deposed leader. */
   readonly openRecovery: (catalog: CatalogStateMachine) => RaftGroupOptions['onRecovered'];
 }

@@ -14,6 +14,7 @@ import { BackgroundTask, type NextTaskRun } from '../runtime/background-task.ts'
 import type { Logger } from '../runtime/logger.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { ClusterNode } from './cluster.ts';
+import type { MemberReleases } from './member-releases.ts';
 
 const retryMs = 1_000;
 const upgradePollMs = 100;
@@ -22,8 +23,8 @@ export interface SystemDatabaseCreatorContext {
   readonly cluster: ClusterNode;
   readonly group: Pick<RaftGroup, 'status' | 'onChange'>;
   readonly databases: Databases;
-  /** Whether a member is known to run a release after 0.3.0. Absent: the cluster is opened without replications. */
-  readonly isUpgraded?: ((node: string) => boolean) | undefined;
+  /** Absent: the cluster is opened without replications. */
+  readonly releases?: Pick<MemberReleases, 'runsAtLeast'> | undefined;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -64,10 +65,10 @@ class SystemDatabaseCreator extends BackgroundTask {
 
   /** False: a member may still run 0.3.0. */
   async #shareReplicator(): Promise<boolean> {
-    const { cluster, databases, isUpgraded } = this.#context;
+    const { cluster, databases, releases } = this.#context;
     const name = '_replicator';
-    if (isUpgraded === undefined || usesLogReplication(databases.replication(name))) return true;
-    if (!cluster.status().members.every((member) => isUpgraded(member.name))) return false;
+    if (releases === undefined || usesLogReplication(databases.replication(name))) return true;
+    if (!cluster.status().members.every((member) => releases.runsAtLeast(member.name, '0.4.0'))) return false;
     // A restore makes it multi-leader while it is each node's own. Each node keeps its documents at this drop.
     if (cluster.isInCatalog(name)) await cluster.deleteDatabase(name);
     await cluster.createSystemDatabase(name);

@@ -12,6 +12,8 @@ import { decodeLocalDocument, type LocalDocument } from './local-documents.ts';
 export const serverSettingsDocumentId = '_local/tercet-settings';
 /** Another local document of `_users`; see bucket/bucket-record.ts. */
 export const bucketRecordDocumentId = '_local/tercet-bucket';
+/** Another one; see cluster/release-record.ts. */
+export const releaseRecordDocumentId = '_local/tercet-releases';
 
 /** Operations for the batch that deletes this database. */
 export function saveSettingsOnUsersDbDrop(

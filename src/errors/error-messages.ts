@@ -21,6 +21,11 @@ export function diskErrorCodeFromMessage(message: string): DiskErrorCode | undef
   return /^read-only: (\w+)/.exec(message)?.[1] as DiskErrorCode | undefined;
 }
 
+/** A peer refuses a request that its release does not know, and one for which it is too busy, with the same kind of frame. */
+export function isUnknownPeerRequestMessage(message: string): boolean {
+  return message.includes('does not know requests of kind');
+}
+
 /** LevelDB passes on the operating system's messages, never its error numbers. */
 export function errnoFromMessage(message: string): 'ENOSPC' | 'EMFILE' | 'EACCES' | undefined {
   if (/no space left|quota exceeded|file too large|not enough space/i.test(message)) return 'ENOSPC';

@@ -41,8 +41,8 @@ export const peerMessageRegistry = {
   userDatabase: { kind: 37, form: 'request', body: 'binary', by: 'per-user/per-user-databases.ts' },
   /** The same for the person of an identity provider, whom `_users` does not know. */
   personDatabase: { kind: 38, form: 'request', body: 'binary', by: 'per-user/per-user-databases.ts' },
-  /** Asks whether a node runs 0.5.0 or later. */
-  release: { kind: 39, form: 'request', body: 'json', by: 'cluster/release-checks.ts' },
+  /** Asks which release a node runs. */
+  release: { kind: 39, form: 'request', body: 'json', by: 'cluster/member-releases.ts' },
   /** Nodes find out whether they have all data of a node that leaves. */
   feedProgress: { kind: 40, form: 'request', body: 'json', by: 'cluster/node-removal-driver.ts' },
   /** Asks with which bucket for attachments a node was started. */

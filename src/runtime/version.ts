@@ -25,6 +25,13 @@ export function checkNodeJsVersion(running: string): void {
   throw new OptionsError(`This is Node ${running}, and Tercet needs Node ${needed} or newer.`);
 }
 
+/** Compares two versions such as `0.5.0` by their numbers. */
+export function isEarlierRelease(release: string, other: string): boolean {
+  const [own, others] = [numbersOf(release), numbersOf(other)];
+  const differences = others.map((number, at) => (own[at] ?? 0) - number);
+  return (differences.find((difference) => difference !== 0) ?? 0) < 0;
+}
+
 function numbersOf(versionText: string): readonly number[] {
   return versionText.split('.').map(Number);
 }

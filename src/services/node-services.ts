@@ -411,7 +411,9 @@ export interface ClusterServices extends LeadershipServices {
     replication: ReplicationStrategyChoice,
     settings?: Partial<DatabaseSettings>,
   ): Promise<void>;
-  /** Asks the members whether a database may get the setting `fields`. @throws TercetError `not_implemented`, `service_unavailable` */
+  /** The release that a node runs, or last ran if it is down. Undefined: it is unknown. */
+  releaseOf(node: string): string | undefined;
+  /** Checks by the members' releases whether a database may get the setting `fields`. @throws TercetError `not_implemented`, `service_unavailable` */
   requireFieldRuleSupport(): Promise<void>;
   /** Runs on the leader only. @throws TercetError `not_found` */
   deleteDatabase(name: string): Promise<void>;

@@ -17,7 +17,7 @@ import { clusterStatusRequest, type PeerNetwork } from './peer-network.ts';
 
 export function buildClusterOptions(
   settings: NodeSettings,
-  { addresses, clock, peerHeaders, transport, tlsOptions }: PeerNetwork & PeerHttpRequestContext,
+  { addresses, clock, peerHeaders, tlsOptions }: PeerNetwork & PeerHttpRequestContext,
 ) {
   const { join, leaderChoice, peers, readLease, secret } = settings;
   return {
@@ -28,11 +28,6 @@ export function buildClusterOptions(
     // A node that joins a cluster founds no group, and has learned from that cluster which nodes there are.
     mayFound: join === undefined,
     peers: (join === undefined ? peers : addresses.peers()).map(({ name }) => name),
-    isUpgraded: (node) => {
-      if (node === settings.name) return true;
-      const link = transport.linkState(node);
-      return link.kind === 'up' && link.isOldest !== true;
-    },
     fetchLeader: (url) => fetchLeaderKnownToPeer(url, peerHeaders(clusterStatusRequest), { clock, tlsOptions }),
     fetchMembership: (url) => fetchCommittedMembership(url, peerHeaders(clusterStatusRequest), { clock, tlsOptions }),
     placeOwners: ({ identity, n, nodes }) =>

@@ -48,6 +48,8 @@ export interface PeerNetwork {
   readonly refusals: Map<string, string>;
   /** The refusals whose cause is the peer's release. Such a peer must not copy or forward over HTTP either. */
   readonly tooOldPeers: Map<string, string>;
+  /** Each is called when a handshake has shown something of a peer's release. */
+  readonly linkListeners: Set<() => void>;
 }
 
 /** What the parts of a node get from the world outside, so that a test can replace it. */
@@ -83,6 +85,7 @@ export async function openPeerNetwork(
     inbox: new PeerInbox(name),
     refusals: new Map(),
     tooOldPeers: new Map(),
+    linkListeners: new Set<() => void>(),
   };
   return { ...network, transport: tapPeerTransport(wiretap, createTransport(settings, identity, network, ports)) };
 }
@@ -140,9 +143,10 @@ function frameBytesMaxOf({ requestBodyBytesMax }: NodeSettings['limits']): numbe
 function createTransport(
   { name, limits }: NodeSettings,
   { clusterUuid: cluster }: NodeIdentity,
-  { addresses, inbox, peerSecrets, refusals, tooOldPeers, tlsOptions, wiretap }: Omit<PeerNetwork, 'transport'>,
+  network: Omit<PeerNetwork, 'transport'>,
   { clock, hasBucket, log, random }: PeerNetworkContext,
 ): PeerTransport {
+  const { addresses, inbox, linkListeners, peerSecrets, refusals, tooOldPeers, tlsOptions, wiretap } = network;
   if (peerSecrets.length === 0) return noopPeerTransport;
   const { check } = createPeerAuthProofVerifier(peerSecrets, clock);
   return createPeerTransport({
@@ -174,6 +178,7 @@ function createTransport(
       if (state.kind === 'down' && state.isTooOld === true) tooOldPeers.set(peer, state.reason);
       else if (state.kind !== 'connecting') tooOldPeers.delete(peer);
       if (state.kind === 'down' && state.isGone === true) inbox.notifyPeerGone(peer);
+      if (state.kind === 'up' || tooOldPeers.has(peer)) for (const listener of linkListeners) listener();
     },
     onHeartbeatStopped: (peer) => inbox.notifyPeerGone(peer),
     limits: { frameBytesMax: frameBytesMaxOf(limits) },

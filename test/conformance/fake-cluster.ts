@@ -187,6 +187,7 @@ function fakeCluster({ name, group, databases, listeners, time }: Fake): Cluster
       if (index > group.applied.index) throw failure('service_unavailable', 'Not there yet.');
     },
     isInCatalog: (database) => databases.replication(database).reference !== undefined,
+    releaseOf: () => undefined,
     requireFieldRuleSupport: async () => {},
     createDatabase: async (database, choice) => {
       await databases.create(database, {

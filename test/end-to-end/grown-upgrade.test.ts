@@ -1,6 +1,7 @@
 /** A cluster that grew under the release 0.4.0, and kept one copy of a leaderless database, gets the others when an upgraded node leads. */
 
 import { afterEach, expect, test } from 'vitest';
+import { packageVersion } from '../../src/runtime/version.ts';
 import { waitUntil } from '../waiting.ts';
 import { builtMain, releasedMain } from './build.ts';
 import { openHarness, type TestNode } from './harness.ts';
@@ -62,4 +63,6 @@ test('nodes of 0.4.0 become further owners, and a chosen n stays', { timeout: 12
   await n1.kill();
   expect((await untilStatus(200, 'GET', `${n3.url}/carts/anna`)).json).toMatchObject({ items: ['bread'] });
   await untilStatus(201, 'PUT', `${n3.url}/carts/ben`, {});
+  const members = (await untilStatus(200, 'GET', `${n2.url}/_cluster/nodes`)).json;
+  expect(members).toMatchObject({ nodes: [{ release: '0.4.0' }, { release: packageVersion }, { release: '0.4.0' }] });
 });

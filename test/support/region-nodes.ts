@@ -15,7 +15,7 @@ import { PeerInbox } from '../../src/peers/inbox.ts';
 import { peerMessageRegistry } from '../../src/peers/messages.ts';
 import { PeerRequestRefusal } from '../../src/peers/peer-acceptor.ts';
 import { messageBuffersOf } from '../../src/peers/peer-frames.ts';
-import { type PeerLinkState, PeerRequestError } from '../../src/peers/peer-link.ts';
+import { PeerRequestError } from '../../src/peers/peer-link.ts';
 import type { PeerTransport } from '../../src/peers/peer-transport.ts';
 import { noopPeerTransport } from '../../src/peers/peer-transport.ts';
 import type { Clock } from '../../src/runtime/ports.ts';
@@ -36,8 +36,8 @@ export interface RegionTestNode {
   readonly databases: Databases;
   /** What the only other node of the cluster, n2, says of itself. */
   other: RegionStatus;
-  /** The link to the other node, as the transport reports it. */
-  link: PeerLinkState;
+  /** Undefined: the release of the other node is unknown. */
+  isOtherUpgraded?: boolean;
   /** Removes the other node from the cluster. It does not answer any more. */
   removeOther(): void;
   /** Makes the cluster go on without the other node, as a forced leader does. */
@@ -66,7 +66,6 @@ export async function openRegionNode(
   const transport: PeerTransport = {
     ...noopPeerTransport,
     takesPeers: true,
-    linkState: () => running.get(self)?.link ?? noopPeerTransport.linkState(peer),
     send: (_, kind, bytes) => {
       const frame = Buffer.concat([...messageBuffersOf(bytes)]);
       setImmediate(() => running.get(peer)?.receive(self, kind, frame));
@@ -109,6 +108,7 @@ export async function openRegionNode(
       learned: [],
     }),
     transport,
+    releases: { runsAtLeast: (name) => name === self || running.get(self)?.isOtherUpgraded },
     followerWrites: 'forward',
     changeSettings: async () => {},
     requireWriter: () => ({ name: undefined, roles: [], isAdmin: true }),
@@ -154,7 +154,6 @@ export async function openRegionNode(
     databases,
     createDatabase,
     other: ungroupedStatus,
-    link: noopPeerTransport.linkState(peer),
     removeOther: () => {
       isRemoved = true;
     },

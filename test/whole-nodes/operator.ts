@@ -81,7 +81,7 @@ export class Operator {
     const world = this.#world;
     await world.eventually('the cluster recovers', async () => {
       const { code } = await this.run(command, random.pick(world.cluster.members), ...words).catch((error: unknown) => {
-        // `restore --replace` begins with a database that has `fields` only when all nodes answer.
+        // `restore --replace` begins with a database that has `fields` only when the releases of all nodes are known.
         if (error instanceof OptionsError && error.message.includes('no answer from')) return { code: 2 };
         throw error;
       });

@@ -6,7 +6,9 @@ import { OptionsError } from '../../config/config.ts';
 import { templatesDatabaseName } from '../../database/databases.ts';
 import { findMostSimilarName } from '../../errors/nearest-name.ts';
 import type { ClusterOverview } from '../../overview/core/overview.ts';
+import { findLeaderStatus } from '../../overview/core/status-responses.ts';
 import { formatCount, formatNameList } from '../../reporting/counts.ts';
+import { isEarlierRelease } from '../../runtime/version.ts';
 import { perUserDatabaseTemplateName } from '../../sharing/shared-database-names.ts';
 import { type RereadableBackupFile, readBackupFileLines } from '../format/backup-file.ts';
 import { BackupMissingDataTracker } from '../format/gap-tracker.ts';
@@ -74,7 +76,7 @@ export async function checkRestorePreconditions(
   }
   const checked = (wanted: readonly string[]) => ({ header: header!, gaps, names: wanted, allNames: names });
   const hasFieldRules = database === undefined ? withFieldRules.size > 0 : withFieldRules.has(database);
-  if (hasFieldRules) await requireUpgraded(node, 'The setting fields', { mustAllAnswer: replaces });
+  if (hasFieldRules) await requireUpgraded(node, 'The setting fields', { mustKnowAll: replaces });
   if (database === undefined) {
     const keepsAccounts = overwrites && (await hasDatabaseBeenWritten(node, '_users'));
     const leftOut = await erased.find(node, { keepsAccounts, revives });
@@ -111,18 +113,20 @@ function createdAgainReason(database: string, user: string): string {
   return `the account ${user} was deleted and created again, and may be another person's (--database ${database} --revive restores it for that account)`;
 }
 
-/** @param mustAllAnswer for rules of fields, whose database could be deleted and then not be created again @throws OptionsError */
-async function requireUpgraded(
-  node: RunningNodeClient,
-  feature: string,
-  { mustAllAnswer = false } = {},
-): Promise<void> {
+/** @param mustKnowAll for rules of fields, whose database could be deleted and then not be created again @throws OptionsError */
+async function requireUpgraded(node: RunningNodeClient, feature: string, { mustKnowAll = false } = {}): Promise<void> {
   const { nodes } = await requestJsonWithRetry<ClusterOverview>(node, 'GET', '/_cluster/overview');
-  const older = nodes.filter(({ cluster }) => /^0\.[0-4]\./.test(cluster?.version ?? '')).map(({ name }) => name);
+  // The leader will check the rules again, so its memory of a silent node counts.
+  const remembered = (findLeaderStatus(nodes) ?? nodes.find(({ cluster }) => cluster)?.cluster)?.nodes;
+  const [older, unknown]: [string[], string[]] = [[], []];
+  for (const { cluster, name } of nodes) {
+    const release = cluster?.version ?? remembered?.find((member) => member.name === name)?.release;
+    if (release === undefined) unknown.push(name);
+    else if (isEarlierRelease(release, '0.5.0')) older.push(name);
+  }
   if (older.length > 0) throw new OptionsError(`${feature} needs 0.5.0 on all nodes: upgrade ${older.join(', ')}.`);
-  const silent = nodes.filter(({ cluster }) => !cluster).map(({ name }) => name);
-  if (mustAllAnswer && silent.length > 0)
-    throw new OptionsError(`${feature} needs 0.5.0 on all nodes, and there is no answer from ${silent.join(', ')}.`);
+  if (mustKnowAll && unknown.length > 0)
+    throw new OptionsError(`${feature} needs 0.5.0 on all nodes, and there is no answer from ${unknown.join(', ')}.`);
 }
 
 function noSuchDatabase(wanted: string, names: readonly string[]): OptionsError {

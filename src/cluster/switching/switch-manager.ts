@@ -17,6 +17,7 @@ import type {
   StrategySwitchRequest,
   StrategySwitchServices,
 } from '../../services/switching.ts';
+import type { MemberReleases } from '../member-releases.ts';
 import {
   cutoverWritePauseMsForRoundTrip,
   leadStrategySwitch,
@@ -47,6 +48,7 @@ const backoffAfterDefect = { firstMs: strategySwitchWritePauseMsMax, holdsWakes:
 export interface StrategySwitchManagerContext extends StrategySwitchStepExecutorContext {
   readonly random: RandomSource;
   readonly log: Logger;
+  readonly releases: Pick<MemberReleases, 'runsAtLeast'>;
 }
 
 /** The responses that the leader has got in one switch. */
@@ -234,12 +236,8 @@ export class StrategySwitchManager implements StrategySwitchServices {
   }
 
   #topology(name: string, to: Target): StrategySwitchTopology {
-    const { cluster, databases, leaderless, self, transport } = this.#context;
+    const { cluster, databases, leaderless, releases, self } = this.#context;
     const { leader = self, members } = cluster.status();
-    const isEarlier = (node: string) => {
-      const link = transport.linkState(node);
-      return link.kind === 'up' ? link.isOldest === true : link.kind === 'down' && link.isTooOld === true;
-    };
     const owners = leaderless.placementOf(name)?.owners.map((node) => ({ node }));
     return {
       from: { strategy: databases.replication(name).strategy, owners },
@@ -248,7 +246,7 @@ export class StrategySwitchManager implements StrategySwitchServices {
       members: members.map((member) => ({
         name: member.name,
         hasDocuments: member.kind !== 'witness',
-        canSwitch: member.name === self || !isEarlier(member.name),
+        canSwitch: releases.runsAtLeast(member.name, '0.4.0') !== false,
       })),
     };
   }

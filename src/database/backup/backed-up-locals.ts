@@ -2,12 +2,12 @@
 
 import { backupTargetsId } from '../backup-targets.ts';
 import type { LocalDocument } from '../local-documents.ts';
-import { bucketRecordDocumentId } from '../settings-document.ts';
+import { bucketRecordDocumentId, releaseRecordDocumentId } from '../settings-document.ts';
 import { unfinishedRestoreIdPrefix } from '../unfinished-restores.ts';
 
 export function isLocalDocumentBackedUp(database: string, { body, id }: LocalDocument): boolean {
-  const isBucketRecord = database === '_users' && id === bucketRecordDocumentId;
-  return !isBucketRecord && !isNoteOfBackupCommands(database, id) && !isReplicationCheckpoint(body);
+  const isOfCluster = database === '_users' && (id === bucketRecordDocumentId || id === releaseRecordDocumentId);
+  return !isOfCluster && !isNoteOfBackupCommands(database, id) && !isReplicationCheckpoint(body);
 }
 
 /** These notes are about the cluster that has them, and would be wrong in a restored one. */

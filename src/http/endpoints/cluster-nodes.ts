@@ -52,6 +52,7 @@ export function clusterMemberToJson(
     url: nodeUrlOf(services, name) ?? url ?? null,
     kind,
     role: name === leader ? 'leader' : kind === 'voter' ? 'follower' : kind,
+    release: services.cluster?.releaseOf(name),
     lag_entries: lagEntries ?? null,
     lag_ms: roundMsOrNull(lagMs),
     last_heard_ms: roundMsOrNull(lastHeardMs),

@@ -167,9 +167,9 @@ test('the members of a region keep the same field versions, and forget old branc
     return follower.read('busy', { revision: ended.revision }).kind === 'found';
   };
   expect(await keepsEndAt(50)).toBe(true);
-  n1.link = { kind: 'up', sinceMs: 0, isOldest: true };
+  n1.isOtherUpgraded = false;
   expect(await keepsEndAt(75)).toBe(true);
-  n1.link = { kind: 'up', sinceMs: 0 };
+  n1.isOtherUpgraded = true;
   expect(await keepsEndAt(100)).toBe(false);
 });
 

@@ -11,6 +11,7 @@
 
 import type { NodeAddressBook } from '../../cluster/address-book.ts';
 import type { RegionVotersAndLeader } from '../../cluster/copy-progress-tracker.ts';
+import type { MemberReleases } from '../../cluster/member-releases.ts';
 import { resolvesWithoutTercetError } from '../../cluster/readiness/node-bootstrapper.ts';
 import type { ReadinessStageTracker } from '../../cluster/readiness/stage-tracker.ts';
 import { limits, type ReplicationTopology } from '../../config/config.ts';
@@ -75,6 +76,7 @@ export interface RegionManagerContext extends RaftLogSubsystemContext {
   readonly clusterUuid: string;
   readonly stage: Pick<ReadinessStageTracker, 'current' | 'onChange'>;
   readonly addresses: NodeAddressBook;
+  readonly releases: Pick<MemberReleases, 'runsAtLeast'>;
   /** Changes settings of a database through the cluster's log. */
   readonly changeSettings: (database: string, change: Partial<DatabaseSettings>) => Promise<void>;
   /** Why this node is no member of the cluster any more, and what to do; undefined while it is one. */
@@ -185,13 +187,10 @@ export class RegionManager implements RegionServices {
     });
   };
 
-  /** A member without a link may run the oldest version. */
+  /** A member of an unknown release may run 0.3.0. */
   #areAllUpgraded(): boolean {
-    const { self, transport } = this.#context;
-    return (this.#opened?.group.status().members ?? []).every(({ name }) => {
-      const link = transport.linkState(name);
-      return name === self || (link.kind === 'up' && link.isOldest !== true);
-    });
+    const members = this.#opened?.group.status().members ?? [];
+    return members.every(({ name }) => this.#context.releases.runsAtLeast(name, '0.4.0'));
   }
 
   status(): RaftGroupStatus | undefined {

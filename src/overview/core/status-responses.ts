@@ -52,6 +52,8 @@ export interface ClusterStatusResponse {
     readonly name: string;
     readonly url: string | null;
     readonly kind: string;
+    /** For a node that is down, the release that it last ran. Absent: it is unknown, or a node before 0.6.0 answers. */
+    readonly release?: string;
     readonly lag_entries: number | null;
     readonly lag_ms: number | null;
   }[];
