@@ -129,7 +129,9 @@ async function verify(
   process.stdout.write(formatPointsVerification(result));
   const loss = describeLostPoints(store, known, result.chains.at(-1)?.chain.lastAtMs ?? 0);
   if (loss !== undefined) process.stdout.write(`${loss}\n`);
-  const isDamaged = result.lostAttachments.length > 0 || result.chains.some(({ damage }) => damage.length > 0);
+  const isDamaged =
+    result.lostAttachments.length > 0 ||
+    result.chains.some(({ damage, unreadable }) => damage.length + unreadable.length > 0);
   if (loss !== undefined || isDamaged) return 1;
   return isCompletePoint(result.chains.at(-1)!.whole.at(-1)!) ? 0 : incompleteBackupExitCode;
 }

@@ -6,6 +6,8 @@ import { sep } from 'node:path';
 import type { Writable } from 'node:stream';
 import type { BackupSummary } from '../backup/create/backup-collector.ts';
 import { backupWriteError, reportBackupCompleted, writeBackup } from '../backup/create/write-backup.ts';
+import { withRereadableBackupFile } from '../backup/format/backup-file.ts';
+import { verifyBackupFile } from '../backup/format/verify-file.ts';
 import { OptionsError } from '../config/config.ts';
 import { formatCount } from '../reporting/counts.ts';
 import { runBackupOnPoints } from './backup-points.ts';
@@ -13,6 +15,7 @@ import { nodeConnectionFlags } from './input/connection-flags.ts';
 import { type CliFlagTable, formatCommandHelp } from './input/flags.ts';
 import { s3Flags } from './input/s3-flags.ts';
 import { writeFileAtomically } from './output/atomic-file.ts';
+import { formatFileVerification } from './output/points-text.ts';
 import { type CliCommandContext, incompleteBackupExitCode, runCliCommandAgainstNode } from './run-command.ts';
 
 const pointFlags = {
@@ -24,7 +27,7 @@ const pointFlags = {
   full: { help: 'Begin a new chain with a full point now, also after the points of a cluster that this one replaces.' },
   list: { help: 'Show the points, their gaps, and which are incomplete. It needs no node.' },
   verify: {
-    help: 'Read and check all points, and their attachments in a bucket. It needs no node.\nWith --url, it also finds out whether the newest points are gone.',
+    help: 'Read a FILE or all points as a restore does, with their attachments in a bucket. It needs no node.\nWith --url, it also finds out whether the newest points are gone.',
   },
   forget: { help: 'Make status, alerts and sweeps forget a TARGET that is gone for good. It deletes no point.' },
   ...s3Flags,
@@ -55,9 +58,10 @@ docs/operating/backup.md says more.`;
 /** @returns the exit code @throws OptionsError */
 export function runBackupCommand(argv: readonly string[]): Promise<number> {
   const help = formatCommandHelp('tercet backup FILE|TARGET [flags]', description, backupFlags, epilog);
-  return runCliCommandAgainstNode(argv, { flags: backupFlags, operands: ['FILE'], help }, async (command) =>
-    command.values.has('forget') || (await isTargetOfPoints(command)) ? runBackupOnPoints(command) : save(command),
-  );
+  return runCliCommandAgainstNode(argv, { flags: backupFlags, operands: ['FILE'], help }, async (command) => {
+    if (command.values.has('forget') || (await isTargetOfPoints(command))) return runBackupOnPoints(command);
+    return command.values.has('verify') ? verifyFile(command) : save(command);
+  });
 }
 
 /** @throws OptionsError when the flags ask for points, and the operand is a file */
@@ -66,14 +70,30 @@ async function isTargetOfPoints({ operands: [target = ''], values }: CliCommandC
   const found = await stat(target).catch(() => undefined);
   if (/^[a-z][a-z0-9]+:\/\//i.test(target) || target.endsWith('/') || target.endsWith(sep) || found?.isDirectory())
     return true;
-  const flag = Object.keys(pointFlags).find((name) => values.has(name));
+  const flags = Object.keys(pointFlags).filter((name) => values.has(name));
+  const flag = flags.find((name) => name !== 'verify') ?? flags[0];
   if (flag === undefined) return false;
   if (target !== '-' && target !== '' && found === undefined && values.has('every')) return true;
-  if (flag === 'verify' && found !== undefined)
-    throw new OptionsError(`--verify reads points. "tercet restore ${target} --dry-run" checks a file.`);
+  if (flags.length === 1 && flag === 'verify' && (found !== undefined || target === '-')) return false;
   throw new OptionsError(
     `--${flag} needs a directory or s3://BUCKET/PREFIX, and "${target}" is neither. A new directory is written DIR/.`,
   );
+}
+
+async function verifyFile({ operands: [file = ''] }: CliCommandContext): Promise<number> {
+  return withRereadableBackupFile(file === '-' ? process.stdin : file, async (readable) => {
+    try {
+      const result = await verifyBackupFile(readable);
+      process.stdout.write(formatFileVerification(result));
+      if (result.unreadable.length > 0) return 1;
+      return result.gaps.formatWarnings().length > 0 ? incompleteBackupExitCode : 0;
+    } catch (error) {
+      // For this command, a damaged file is a finding and no wrong argument.
+      if (!(error instanceof OptionsError)) throw error;
+      process.stdout.write(`${error.message}\n`);
+      return 1;
+    }
+  });
 }
 
 async function save({ node, operands: [file = ''], progress, values }: CliCommandContext): Promise<number> {

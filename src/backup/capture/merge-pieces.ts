@@ -10,6 +10,7 @@ import { OptionsError } from '../../config/config.ts';
 import { backupOrderKeyOf } from '../../database/backup/backup-order.ts';
 import { allLocalsLine } from '../../database/backup/changes-protocol.ts';
 import { assert } from '../../errors/errors.ts';
+import { quotedIdOfBackupLine } from '../format/line-contents.ts';
 import { splitBackupLines } from '../format/lines.ts';
 import { openUnnamedTemporaryFile } from '../format/temporary-file.ts';
 
@@ -26,7 +27,6 @@ interface KeyedLine {
 }
 
 const keys = { settings: 'a', purges: 'b', allLocals: 'k', lacks: 'z' } as const;
-const idAtStart = /^\{"(?:(?:doc|local)":\{"_id|removed)":("(?:[^"\\]|\\.)*")/;
 
 /**
  * Gives the lines from `{"database":…}` on, without a backup's header and end. At most 17 pieces are open at once.
@@ -131,7 +131,7 @@ async function* keyedLinesOf(lines: AsyncIterable<string>): AsyncGenerator<Keyed
 }
 
 function keyOf(text: string): string {
-  const id = idAtStart.exec(text)?.[1];
+  const id = quotedIdOfBackupLine(text);
   if (id !== undefined) return backupOrderKeyOf(JSON.parse(id));
   if (text.startsWith('{"database":')) return keys.settings;
   if (text.startsWith('{"attachments":')) return keys.purges;

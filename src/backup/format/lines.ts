@@ -70,6 +70,10 @@ const kinds: readonly (readonly [start: string, kind: BackupLine['kind']])[] = [
   ['{"tercet_backup":', 'header'],
 ];
 
+export function backupLineKindOf(text: string): BackupLine['kind'] | undefined {
+  return kinds.find(([start]) => text.startsWith(start))?.[1];
+}
+
 /**
  * @param extent `part`: the answer of one node; other nodes may have more databases
  * @throws OptionsError when the backup is damaged, ends too early, or is no backup
@@ -86,7 +90,7 @@ export async function* readVerifiedBackupLines(
     number += 1;
     const text = bytes.toString().trim();
     if (text === '') continue;
-    const kind = kinds.find(([start]) => text.startsWith(start))?.[1];
+    const kind = backupLineKindOf(text);
     if (isEmpty && kind !== 'header')
       throw new OptionsError(
         'This is no backup of Tercet: it does not begin with {"tercet_backup":. "tercet import DB FILE" reads JSON and CSV.',

@@ -6,6 +6,7 @@
 import { OptionsError } from '../../config/config.ts';
 import { readBucketContent } from '../../objects/content-objects.ts';
 import { type ObjectStore, ObjectStoreError } from '../../objects/object-store.ts';
+import { quotedIdOfBackupLine } from '../format/line-contents.ts';
 import { DamagedPointError, type LocatedBucketContent, type PointContentRow } from './manifest.ts';
 import type { PointArchive } from './point-archive.ts';
 
@@ -103,7 +104,7 @@ export async function* withBucketContentsInline(
     yield line;
     if (awaited.length === 0) continue;
     if (line.startsWith('{"data":')) givenBytes += Buffer.byteLength(line.slice('{"data":"'.length, -2), 'base64');
-    else if (line.startsWith('{"doc":') && id === '') id = (JSON.parse(line) as { doc: { _id: string } }).doc._id;
+    else if (line.startsWith('{"doc":') && id === '') id = JSON.parse(quotedIdOfBackupLine(line)!) as string;
     else awaited = [];
     while (awaited.length > 0 && (awaited[0]!.bucket !== undefined || givenBytes >= awaited[0]!.length)) {
       const { bucket, length, name } = awaited.shift()!;

@@ -156,11 +156,26 @@ export async function verifyPointObject(
   manifest: PointManifest,
   index: number,
   request: ObjectRequestOptions,
-): Promise<void> {
+): Promise<Uint8Array> {
   const name = pointObjectNames.data(manifest, index);
   const bytes = await getPointObject(store, { name, number: manifest.number }, request);
   if (sha256Digest128(bytes) !== manifest.objects[index]![1])
     throw DamagedPointError.ofObject(manifest.number, name, 'changed');
+  return bytes;
+}
+
+/** Takes the objects of a point in their order, and gives the lines of each frame that is complete, with its offset. */
+export function createPointFrameReader() {
+  let [held, offset] = [Buffer.alloc(0), 0];
+  return function* (object: Uint8Array): Generator<{ readonly offset: number; readonly lines: Iterable<string> }> {
+    held = Buffer.concat([held, object]);
+    while (held.length >= frameHeaderBytes && held.length >= frameHeaderBytes + held.readUInt32BE()) {
+      const frame = held.subarray(0, frameHeaderBytes + held.readUInt32BE());
+      yield { offset, lines: linesOfFrames((at, bytes) => frame.subarray(at, at + bytes), frame.length) };
+      held = held.subarray(frame.length);
+      offset += frame.length;
+    }
+  };
 }
 
 /** The lines of a range whose checksum is right. One frame is in memory at a time. */

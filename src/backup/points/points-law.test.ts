@@ -122,3 +122,27 @@ test('after any object is lost or changed, no restore gives wrong data, and --ve
     expect((await target.restore()).content).toEqual(target.content);
   }
 });
+
+test('--verify finds each line that a restore cannot read, wherever objects and frames end', async () => {
+  for (const seed of [1, 2, 3, 4, 5]) {
+    const target = new PointTarget(seed);
+    const command = await target.start({ objectBytes: target.random.pick([3, 200, 5_000]) });
+    const planted: string[] = [];
+    for (let point = 0; point < 4; point += 1) {
+      for (let line = 0; line < 10; line += 1) {
+        const [database, id] = [target.random.pick(['a', 'b', 'c']), `"${point}-${line}"`];
+        const value = target.random.pick(['100', '100', 'q00', `"${'long'.repeat(40_000)}"`]);
+        target.write(
+          database,
+          `{"doc":{"_id":${id},"_rev":"1-a","_revisions":{"start":1,"ids":["a"]},"euros":${value}}}`,
+        );
+        if (value === 'q00') planted.push(`The document ${id} of ${database} cannot be read`);
+      }
+      await target.addPoint(command);
+    }
+    const found = (await target.verify()).chains.flatMap(({ unreadable }) =>
+      unreadable.map((each) => each.split(',')[0]),
+    );
+    expect(found.sort()).toEqual(planted.sort());
+  }
+});

@@ -4,13 +4,21 @@ import { type ObjectStore, ObjectStoreError } from '../../objects/object-store.t
 import { formatCount } from '../../reporting/counts.ts';
 import type { CliProgressReporter } from '../../reporting/progress.ts';
 import { forEachConcurrently } from '../../runtime/bounded-concurrency.ts';
+import { describeUnreadableLine } from '../format/line-contents.ts';
+import { backupLineKindOf } from '../format/lines.ts';
 import { type AttachmentBucketOpener, AttachmentBucketReader } from './bucket-references.ts';
 import { noteChainDamage } from './chain-monitor.ts';
 import { openArchiveWithPoints } from './find-point.ts';
-import { DamagedPointError, type PointContentRow, type PointManifest, resultOrPointDamage } from './manifest.ts';
+import {
+  DamagedPointError,
+  formatPointTime,
+  type PointContentRow,
+  type PointManifest,
+  resultOrPointDamage,
+} from './manifest.ts';
 import { pointObjectNames } from './object-names.ts';
 import { PointArchive, type PointChain } from './point-archive.ts';
-import { pointReadsAtOnce, verifyPointObject } from './point-data.ts';
+import { createPointFrameReader, pointReadsAtOnce, readPointTable, verifyPointObject } from './point-data.ts';
 
 export interface ChainVerification {
   readonly chain: PointChain;
@@ -18,6 +26,8 @@ export interface ChainVerification {
   readonly whole: readonly PointManifest[];
   /** In the order of the points. A damaged manifest that has a copy in a summary is here too, and harms no point. */
   readonly damage: readonly DamagedPointError[];
+  /** A sentence for each line that a restore cannot read. A new chain would not help, because the node had the damage. */
+  readonly unreadable: readonly string[];
 }
 
 export interface PointsVerification {
@@ -58,19 +68,71 @@ export async function verifyPoints(
 
 /** Reads all data objects of these points. */
 export async function findDamagedData(
-  { request, store }: PointArchive,
+  archive: PointArchive,
   manifests: readonly PointManifest[],
   show: (text: string) => void,
 ): Promise<DamagedPointError[]> {
-  const objects = manifests.flatMap((manifest) => manifest.objects.map((_, index) => ({ manifest, index })));
   const damage: DamagedPointError[] = [];
-  let done = 0;
-  await forEachConcurrently(objects, pointReadsAtOnce, async ({ index, manifest }) => {
-    const result = await resultOrPointDamage(verifyPointObject(store, manifest, index, request));
-    if (result instanceof DamagedPointError) damage.push(result);
-    if (++done % 10 === 0) show(`${formatCount(done)} of ${formatCount(objects.length)} objects`);
-  });
+  for await (const { bytes } of readDataObjects(archive, manifests, show))
+    if (bytes instanceof DamagedPointError) damage.push(bytes);
   return damage;
+}
+
+/** Fetches several objects at once, and gives them in their order. */
+async function* readDataObjects(
+  { request, store }: PointArchive,
+  manifests: readonly PointManifest[],
+  show: (text: string) => void,
+) {
+  const objects = manifests.flatMap((manifest) => manifest.objects.map((_, index) => ({ manifest, index })));
+  const read = async ({ index, manifest }: (typeof objects)[number]) => ({
+    index,
+    manifest,
+    bytes: await resultOrPointDamage(verifyPointObject(store, manifest, index, request)),
+  });
+  for (let at = 0; at < objects.length; at += pointReadsAtOnce) {
+    if (at > 0) show(`${formatCount(at)} of ${formatCount(objects.length)} objects`);
+    yield* await Promise.all(objects.slice(at, at + pointReadsAtOnce).map(read));
+  }
+}
+
+/** Like {@link findDamagedData}, and reads each line of each piece as a restore does. */
+async function verifyData(archive: PointArchive, manifests: readonly PointManifest[], show: (text: string) => void) {
+  const damage: DamagedPointError[] = [];
+  const unreadable: string[] = [];
+  let check: ((object: Uint8Array) => Iterable<string>) | undefined;
+  for await (const { bytes, index, manifest } of readDataObjects(archive, manifests, show)) {
+    if (index === 0) check = await openPieceChecker(archive, manifest);
+    if (bytes instanceof DamagedPointError) {
+      damage.push(bytes);
+      check = undefined;
+    } else for (const place of check?.(bytes) ?? []) unreadable.push(place);
+  }
+  return { damage, unreadable };
+}
+
+/** Undefined: the index of the point is damaged, which the check of its object reports. */
+async function openPieceChecker({ request, store }: PointArchive, manifest: PointManifest) {
+  const rows = await resultOrPointDamage(readPointTable(store, manifest, manifest.index, request));
+  if (rows instanceof DamagedPointError) return undefined;
+  const pieces = rows
+    .flatMap(([database, , , range]) =>
+      range === undefined ? [] : { database, start: range[0], end: range[0] + range[1] },
+    )
+    .sort((one, other) => other.start - one.start);
+  const readFrames = createPointFrameReader();
+  return function* (object: Uint8Array): Generator<string> {
+    for (const { lines, offset } of readFrames(object)) {
+      while (pieces.length > 0 && pieces.at(-1)!.end <= offset) pieces.pop();
+      const piece = pieces.at(-1);
+      // Tables, and pieces that a node broke off, lie between the pieces that count.
+      if (piece === undefined || offset < piece.start) continue;
+      for (const text of lines) {
+        const place = describeUnreadableLine({ kind: backupLineKindOf(text), text }, piece.database);
+        if (place !== undefined) yield `${place}, in the point of ${formatPointTime(manifest.at)}.`;
+      }
+    }
+  };
 }
 
 async function verifyChain(
@@ -93,10 +155,11 @@ async function verifyChain(
     if (++done % 100 === 0) show(`${formatCount(done)} of ${formatCount(numbers.length)} manifests`);
   });
   if (broken !== undefined && !damage.some(({ message }) => message === broken.message)) damage.push(broken);
-  const damagedData = await findDamagedData(archive, [...readable.values()], show);
+  const { damage: damagedData, unreadable } = await verifyData(archive, [...readable.values()], show);
   const firstLost = damagedData.reduce((first, { number }) => Math.min(first, number), Number.POSITIVE_INFINITY);
   return {
     chain,
+    unreadable,
     whole: manifests.filter(({ number }) => number < firstLost),
     damage: [...damage, ...damagedData].sort((one, other) => one.number - other.number),
   };

@@ -11,14 +11,14 @@ import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import { hasSharedTypesBesideText, type PresentDocument, withRestorableText } from '../../database/restored-content.ts';
 import { assert } from '../../errors/errors.ts';
 import { formatCountWithNoun, formatNameList } from '../../reporting/counts.ts';
+import { type BackupLeafMetadata, readBackupLineContent } from '../format/line-contents.ts';
 import type { BackupDatabaseHeader, BackupLine } from '../format/lines.ts';
 import { RestoreAttachmentSpool } from './attachment-spool.ts';
 import {
-  type BackupLeafMetadata,
   type BackupLeafRevision,
   backupRevisionToNewEditJson,
   type DocumentRestoreOutcome,
-  parseBackupLeafRevision,
+  toBackupLeafRevision,
 } from './documents.ts';
 import type { RestoreOptions } from './options.ts';
 import { type DatabaseRestoreResult, RestoreOutcomeTally } from './outcome-tally.ts';
@@ -76,20 +76,19 @@ export class DatabaseOverwriter {
     this.#tally = new RestoreOutcomeTally(options.name, options.progress, options.settings.documents);
   }
 
-  async addLine({ kind, text }: BackupLine): Promise<void> {
+  async addLine(line: BackupLine): Promise<void> {
+    const content = readBackupLineContent(line);
     const last = this.#batch.at(-1);
-    if (kind === 'attachments') this.#metadata = JSON.parse(text) as BackupLeafMetadata;
-    else if (kind === 'data') {
-      const { data } = JSON.parse(text) as { readonly data: string };
-      await last?.leaves.at(-1)?.spool.add(Buffer.from(data, 'base64'));
-    } else if (kind === 'doc') {
+    if (content.kind === 'attachments') this.#metadata = content.metadata;
+    else if (content.kind === 'data') await last?.leaves.at(-1)?.spool.add(content.bytes);
+    else if (content.kind === 'doc') {
       const metadata = this.#metadata ?? { attachments: [] };
-      const leaf = parseBackupLeafRevision(text.slice('{"doc":'.length, -1), metadata, last?.id);
+      const leaf = toBackupLeafRevision(content.leaf, metadata, last?.id);
       this.#metadata = undefined;
       if (leaf.isWinner) await this.#beginDocument(leaf.id);
       this.#batch.at(-1)!.leaves.push({ ...leaf, spool: new RestoreAttachmentSpool() });
     }
-    if (kind !== 'local') this.#batchBytes += text.length;
+    if (content.kind !== 'local') this.#batchBytes += line.text.length;
   }
 
   async end(): Promise<DatabaseRestoreResult> {

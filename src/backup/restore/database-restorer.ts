@@ -12,16 +12,16 @@ import { isDbLockedByRestore } from '../../database/unfinished-restores.ts';
 import type { RevisionId } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { formatCountWithNoun } from '../../reporting/counts.ts';
+import { type BackupLeafMetadata, readBackupLineContent } from '../format/line-contents.ts';
 import type { BackupDatabaseHeader, BackupLine } from '../format/lines.ts';
 import { RestoreAttachmentSpool } from './attachment-spool.ts';
 import {
-  type BackupLeafMetadata,
   type BackupLeafRevision,
   backupRevisionToNewEditJson,
   type DocumentRestoreOutcome,
   type PredictedRestoreOutcome,
-  parseBackupLeafRevision,
   predictRestoreOutcomes,
+  toBackupLeafRevision,
 } from './documents.ts';
 import type { RestoreJournal } from './journal.ts';
 import type { RestoreOptions } from './options.ts';
@@ -88,16 +88,15 @@ export class DatabaseRestorer {
     );
   }
 
-  async addLine({ kind, text }: BackupLine): Promise<void> {
-    if (kind === 'data')
-      return this.#last?.contents.add(Buffer.from((JSON.parse(text) as { readonly data: string }).data, 'base64'));
+  async addLine(line: BackupLine): Promise<void> {
+    const content = readBackupLineContent(line);
+    if (content.kind === 'data') return this.#last?.contents.add(content.bytes);
     await this.#finishLast();
-    if (kind === 'attachments') {
-      const { purges, ...metadata } = JSON.parse(text) as BackupLeafMetadata & { readonly purges?: readonly object[] };
-      this.#metadata = metadata;
-      if (purges !== undefined) await this.#restorePurges(purges);
-    } else if (kind === 'doc') {
-      const document = parseBackupLeafRevision(text.slice('{"doc":'.length, -1), this.#metadata, this.#previousId);
+    if (content.kind === 'attachments') {
+      this.#metadata = content.metadata;
+      if (content.purges !== undefined) await this.#restorePurges(content.purges);
+    } else if (content.kind === 'doc') {
+      const document = toBackupLeafRevision(content.leaf, this.#metadata, this.#previousId);
       this.#metadata = noMetadata;
       this.#previousId = document.id;
       if (this.#options.ids?.has(document.id) === false) return;
@@ -105,8 +104,8 @@ export class DatabaseRestorer {
       const isFull = this.#batch.length >= restoreBatchDocumentsMax || this.#batchBytes >= restoreBatchBytesMax;
       if (isFull && (document.isWinner || this.#batchBytes >= 2 * restoreBatchBytesMax)) await this.#send();
       this.#last = { document, contents: new RestoreAttachmentSpool() };
-    } else if (kind === 'local' && this.#options.ids === undefined) {
-      await this.#writeLocal(text.slice('{"local":'.length, -1));
+    } else if (content.kind === 'local' && this.#options.ids === undefined) {
+      await this.#writeLocal(content);
     }
   }
 
@@ -231,13 +230,12 @@ export class DatabaseRestorer {
   }
 
   /** Writes a local document unless the database has one with this id. */
-  async #writeLocal(text: string): Promise<void> {
+  async #writeLocal({ id, text }: { readonly id: string; readonly text: string }): Promise<void> {
     await this.#send();
-    const { _id } = JSON.parse(text) as { readonly _id: string };
-    const path = `${this.#path}/_local/${encodeURIComponent(_id.slice('_local/'.length))}`;
+    const path = `${this.#path}/_local/${encodeURIComponent(id.slice('_local/'.length))}`;
     if (!this.#isNew && (await ignoreNotFound(requestJsonWithRetry(this.#node, 'GET', path))) !== undefined) return;
     const [refusal] = await this.#write([{ text, attachments: [], contents: Buffer.alloc(0) }], 'revisions');
-    if (refusal !== undefined) this.#countOutcome(_id, 'refused', refusal);
+    if (refusal !== undefined) this.#countOutcome(id, 'refused', refusal);
   }
 }
 

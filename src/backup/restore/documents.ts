@@ -1,5 +1,5 @@
 /**
- * Parses the documents of a backup, and predicts what restoring each one does to a database that may have changed
+ * Predicts what restoring each document of a backup does to a database that may have changed
  * since. database-restorer.ts reports these outcomes. Revisions are joined as in replication, so restoring twice
  * changes nothing, and newer revisions stay:
  *
@@ -13,6 +13,7 @@
 
 import { requestJsonWithRetry } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
+import type { BackupLeafDocument, BackupLeafMetadata } from '../format/line-contents.ts';
 
 export type DocumentRestoreOutcome =
   | 'restored'
@@ -27,31 +28,9 @@ export type DocumentRestoreOutcome =
   | 'refused';
 export type RestoreOutcomeCounts = Map<DocumentRestoreOutcome, number>;
 
-export interface BackupAttachmentMetadata {
-  readonly name: string;
-  readonly content_type: string;
-  readonly revpos: number;
-  readonly digest: string;
-  readonly length: number;
-}
-
-/** The line before a leaf. */
-export interface BackupLeafMetadata {
-  readonly attachments: readonly BackupAttachmentMetadata[];
-  /** The author and the time of the leaf, and its part in merges. Only nodes read it. */
-  readonly origin?: object | undefined;
-}
-
-export interface BackupLeafRevision extends BackupLeafMetadata {
-  readonly id: string;
-  readonly revision: string;
-  readonly deleted: boolean;
+export interface BackupLeafRevision extends BackupLeafDocument, BackupLeafMetadata {
   /** Whether the document showed this leaf. A backup has the winner before the other leaves. */
   readonly isWinner: boolean;
-  /** The revisions from this one back to the oldest known. */
-  readonly path: readonly string[];
-  /** `{"_id":…,"_rev":…,"_revisions":…` and the body. It stays text, so that numbers stay as they were written. */
-  readonly text: string;
 }
 
 interface Winner {
@@ -63,20 +42,12 @@ const underscoreFields =
   /^\{"_id":("(?:[^"\\]|\\.)*"),"_rev":"[^"]*"(?:,"_deleted":true)?,"_revisions":\{"start":\d+,"ids":\[[^\]]*\]\}/;
 
 /** @param previousId the id of the leaf before this one */
-export function parseBackupLeafRevision(
-  text: string,
+export function toBackupLeafRevision(
+  leaf: BackupLeafDocument,
   { attachments, origin }: BackupLeafMetadata,
   previousId: string | undefined,
 ): BackupLeafRevision {
-  const { _deleted, _id, _rev, _revisions } = JSON.parse(text) as {
-    readonly _id: string;
-    readonly _rev: string;
-    readonly _deleted?: boolean;
-    readonly _revisions: { readonly start: number; readonly ids: readonly string[] };
-  };
-  const path = _revisions.ids.map((digest, back) => `${_revisions.start - back}-${digest}`);
-  const isWinner = _id !== previousId;
-  return { id: _id, revision: _rev, deleted: _deleted === true, isWinner, path, text, attachments, origin };
+  return { ...leaf, isWinner: leaf.id !== previousId, attachments, origin };
 }
 
 /** The same content as an edit of the revision `base`. @param base undefined: the database has forgotten the document */

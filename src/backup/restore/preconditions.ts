@@ -10,6 +10,7 @@ import { formatCount, formatNameList } from '../../reporting/counts.ts';
 import { perUserDatabaseTemplateName } from '../../sharing/shared-database-names.ts';
 import { type RereadableBackupFile, readBackupFileLines } from '../format/backup-file.ts';
 import { BackupMissingDataTracker } from '../format/gap-tracker.ts';
+import { describeUnreadableLine } from '../format/line-contents.ts';
 import {
   type BackupDatabaseHeader,
   type BackupHeader,
@@ -23,6 +24,8 @@ import { type CheckedBackup, hasDatabaseBeenWritten } from './target-survey.ts';
 import { requireNonMergingRestoreTarget, requirePerUserTemplateForRestore } from './templates.ts';
 
 const listedNamesMax = 20;
+const unreadableAdvice =
+  '--database restores the other databases, and an earlier or later backup may have this one whole.';
 
 /** Reads the whole file. @throws OptionsError */
 export async function checkRestorePreconditions(
@@ -41,6 +44,8 @@ export async function checkRestorePreconditions(
   const withFieldRules = new Set<string>();
   let lastLiveId: string | undefined;
   let conflictId: string | undefined;
+  /** The first such line of each database. */
+  const unreadable = new Map<string, string>();
   for await (const line of readBackupFileLines(file)) {
     gaps.addLine(line);
     if (line.kind === 'header') header ??= parseBackupLine<BackupHeader>(line);
@@ -53,14 +58,17 @@ export async function checkRestorePreconditions(
       erased.addDatabase(settings);
       if (security !== undefined) rightsReport.recordBackupSecurity(name, security);
     }
-    if (line.kind !== 'doc') continue;
-    if (names.at(-1) === '_users') erased.addAccount(leafIn(line));
-    if (names.at(-1) === templatesDatabaseName) {
+    const current = names.at(-1) ?? '';
+    const place = describeUnreadableLine(line, current);
+    if (place !== undefined && !unreadable.has(current)) unreadable.set(current, `${place}, in line ${line.number}.`);
+    if (line.kind !== 'doc' || place !== undefined) continue;
+    if (current === '_users') erased.addAccount(leafIn(line));
+    if (current === templatesDatabaseName) {
       const doc = leafIn(line);
       hasUserFunction ||= doc._id === `_design/${perUserDatabaseTemplateName}` && doc.validate_doc_update !== undefined;
       if (doc.replication?.fields) withFieldRules.add(templatesDatabaseName);
     }
-    if ((unseen.size > 0 || as !== undefined) && names.at(-1) === database) {
+    if ((unseen.size > 0 || as !== undefined) && current === database) {
       const { _deleted, _id } = leafIn(line);
       if (_deleted !== true && ids?.has(_id) !== false) {
         unseen.delete(_id);
@@ -72,6 +80,11 @@ export async function checkRestorePreconditions(
     documents += 1;
     if (documents % 10_000 === 0) progress.show(`Checking the backup: ${formatCount(documents)} documents`);
   }
+  const requireReadable = (wanted: readonly string[]) => {
+    const place = wanted.map((name) => unreadable.get(name)).find((each) => each !== undefined);
+    if (place !== undefined)
+      throw new OptionsError(`The backup is damaged, and nothing is restored. ${place} ${unreadableAdvice}`);
+  };
   const checked = (wanted: readonly string[]) => ({ header: header!, gaps, names: wanted, allNames: names });
   const hasFieldRules = database === undefined ? withFieldRules.size > 0 : withFieldRules.has(database);
   if (hasFieldRules) await requireUpgraded(node, 'The setting fields', { mustAllAnswer: replaces });
@@ -84,8 +97,11 @@ export async function checkRestorePreconditions(
         : `the account ${user} was deleted since (--revive brings both back)`;
       progress.print(`${name}: left out, because ${reason}`);
     }
-    return checked(names.filter((name) => !leftOut.has(name) && (name !== '_replicator' || withReplications)));
+    const wanted = names.filter((name) => !leftOut.has(name) && (name !== '_replicator' || withReplications));
+    requireReadable(wanted);
+    return checked(wanted);
   }
+  requireReadable([database]);
   const [missing] = gaps.lacks(database);
   if (missing !== undefined && (!names.includes(database) || unseen.size > 0 || replaces))
     throw new OptionsError(`The backup lacks ${missing}`);

@@ -12,7 +12,7 @@ import {
   retryWhileUnavailable,
 } from '../../admin/running-node-client.ts';
 import { type BatchBisectionOptions, sendBisectingOnRefusal } from '../../files/batch-bisection.ts';
-import type { BackupAttachmentMetadata } from './documents.ts';
+import type { BackupAttachmentMetadata } from '../format/line-contents.ts';
 
 export const restoreBatchBytesMax = 4_000_000;
 export const restoreBatchDocumentsMax = 1_000;

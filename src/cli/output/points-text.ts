@@ -1,5 +1,6 @@
 /** The output of `tercet backup --list` and `--verify`. */
 
+import type { BackupFileVerification } from '../../backup/format/verify-file.ts';
 import type { ListedChain } from '../../backup/points/list-points.ts';
 import { formatPointTime, isCompletePoint, type PointManifest } from '../../backup/points/manifest.ts';
 import type { PointsVerification } from '../../backup/points/verify-points.ts';
@@ -71,9 +72,13 @@ function medianInterval(points: readonly PointManifest[]): number {
 }
 
 export function formatPointsVerification({ chains, lostAttachments, noteFailure }: PointsVerification): string {
-  const problems = [...chains.flatMap(({ damage }) => damage.map(({ message }) => message)), ...lostAttachments];
-  const lines = problems.slice(0, listedDamageMax);
-  if (problems.length > lines.length) lines.push(`and ${formatCount(problems.length - lines.length)} more`);
+  const unreadable = chains.flatMap((chain) => chain.unreadable);
+  const problems = [
+    ...chains.flatMap(({ damage }) => damage.map(({ message }) => message)),
+    ...lostAttachments,
+    ...unreadable,
+  ];
+  const lines = listProblems(problems);
   const whole = chains.flatMap((chain) => chain.whole);
   let points = 0;
   for (const { chain, whole: before } of chains) {
@@ -91,7 +96,12 @@ export function formatPointsVerification({ chains, lostAttachments, noteFailure 
     lines.push(
       `The backup is damaged: it has lost ${lost}. ${share} can be restored, but for the documents with those.`,
     );
-  } else {
+  }
+  if (unreadable.length > 0)
+    lines.push(
+      `${describeUnreadable(unreadable)} A point after the next change of such a document has that database again.`,
+    );
+  else if (lostAttachments.length === 0) {
     lines.push(`${share} ${whole.length === 1 ? 'is' : 'are'} whole.`);
     if (problems.length > 0 && whole.length === points)
       lines.push('All restores still work, because each damaged object has a copy.');
@@ -105,6 +115,25 @@ export function formatPointsVerification({ chains, lostAttachments, noteFailure 
         : `Run the backup with --full now, because this command cannot tell it of the damage. ${noteFailure}`,
     );
   return `${lines.join('\n')}\n`;
+}
+
+export function formatFileVerification({ gaps, unreadable }: BackupFileVerification): string {
+  const lines = [...listProblems(unreadable), ...gaps.formatWarnings()];
+  if (unreadable.length > 0) lines.push(describeUnreadable(unreadable));
+  else
+    lines.push(
+      lines.length === 0 ? 'The backup is whole.' : 'The backup is not damaged, but was incomplete when it was made.',
+    );
+  return `${lines.join('\n')}\n`;
+}
+
+function listProblems(problems: readonly string[]): string[] {
+  const more = problems.length - listedDamageMax;
+  return [...problems.slice(0, listedDamageMax), ...(more > 0 ? [`and ${formatCount(more)} more`] : [])];
+}
+
+function describeUnreadable(places: readonly string[]): string {
+  return `The backup is damaged: ${formatCountWithNoun(places.length, 'line')} cannot be read, and a restore refuses a database with such a line.`;
 }
 
 function timeOf({ at }: PointManifest): string {
