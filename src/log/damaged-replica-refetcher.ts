@@ -5,7 +5,7 @@
  *     a value changed ─► this node leads? then another takes over ─► the database comes anew ─► the old records are swept
  *
  * A replica that needs a bootstrap after a switch of strategy (catalog/switch-cutover.ts) comes in the same way. So does one that has
- * swept a content which an entry names.
+ * swept a content which an entry names. A node that cannot apply an entry fetches all databases, from any member that has applied it.
  *
  * Left out: multi-leader and leaderless databases, because each of their replicas may have revisions that no other has.
  */
@@ -34,6 +34,8 @@ export interface DamagedReplicaRefetcherContext {
 }
 
 const checkIntervalMs = 1_000;
+/** The pause before each attempt to get past an entry. Together they outlast an election, and a member that applies slowly. */
+const replacementPausesMs = [0, 250, 500, 1_000, 2_000, 4_000];
 
 /** Waits longer than a repair takes to see what is damaged. A repair that has begun by then holds entries up until it ends. */
 export function waitForReplicaRepairToStart(clock: Clock): Promise<void> {
@@ -49,6 +51,29 @@ export class DamagedReplicaRefetcher extends BackgroundTask {
     const { clock, onDefect } = context;
     super({ clock, run: () => this.#repair(), onFailure: onDefect, pace: { beatMs: checkIntervalMs } });
     this.#context = context;
+  }
+
+  /** See {@link RaftGroupOptions.replaceState}. The replica applies nothing meanwhile, but votes and takes entries. */
+  async replaceState(err: Error, through: number): Promise<boolean> {
+    const { catalog, fetcher, group, log } = this.#context;
+    for (const [attempt, pauseMs] of replacementPausesMs.entries()) {
+      await this.pause(pauseMs);
+      if (this.isClosed) return false;
+      const { leader, members, role, self, stopped } = group().status();
+      const others = members.filter(({ kind, name }) => name !== self && kind !== 'witness').map(({ name }) => name);
+      if (stopped || others.length === 0) return false;
+      if (attempt === 0)
+        log.warn({ err }, 'an entry of the log cannot be applied here: all databases are fetched anew');
+      // A leader that applies nothing answers no write.
+      if (role === 'leader') await group().transferLeadership(undefined);
+      // The leader may be stuck at the same entry, so every second attempt asks the others in turn.
+      const from =
+        attempt % 2 === 0 && leader !== undefined && leader !== self ? leader : others[(attempt >> 1) % others.length]!;
+      fetcher.need({ from, atLeast: through, scope: 'changes', attemptsMax: 1 });
+      await fetcher.idle();
+      if (catalog.log.index >= through) return true;
+    }
+    return false;
   }
 
   async #repair(): Promise<void> {

@@ -5,7 +5,7 @@
  *     group/             members, elections, the entries on disk
  *     writes/            edits become entries on the leader; followers forward theirs
  *     state-transfer/    a member that the entries do not reach fetches the databases
- *     damaged-replica-refetcher.ts   a member whose disk damaged databases fetches them, too
+ *     damaged-replica-refetcher.ts   a member whose disk damaged databases, or that cannot apply an entry, fetches them too
  *
  * The object lives as long as the node, and may be opened more than once: a node can leave its region's group and enter another.
  */
@@ -65,6 +65,7 @@ export interface RaftLogSubsystemOpenOptions
       | 'number'
       | 'transport'
       | 'onSnapshotNeeded'
+      | 'replaceState'
       | 'servedSnapshotIndexOf'
       | 'onDefect'
     >,
@@ -133,11 +134,13 @@ export class RaftLogSubsystem {
     const shared = { ...context, ...options, onDefect, catalog: options.stateMachine, group: () => this.group };
     const snapshotServer = new SnapshotServer({ ...shared, settings: snapshotServerDefaults });
     const snapshotFetcher = new SnapshotFetcher({ ...shared, message: snapshots });
+    const repair = new DamagedReplicaRefetcher({ ...shared, fetcher: snapshotFetcher });
     const group = await openRaftGroup({
       ...shared,
       number,
       transport: groups.transportOf(number),
       onSnapshotNeeded: (need) => snapshotFetcher.need(need),
+      replaceState: async (cause, through) => this.#opened !== undefined && repair.replaceState(cause, through),
       servedSnapshotIndexOf: (peer) => snapshotServer.servedIndexOf(peer),
     });
     const forwarder = new DocumentEditForwarder({
@@ -149,7 +152,6 @@ export class RaftLogSubsystem {
       onLeaderChange: (listener) => group.onChange(listener),
     });
     const unregister = groups.add(number, group);
-    const repair = new DamagedReplicaRefetcher({ ...shared, fetcher: snapshotFetcher });
     repair.start();
     const close = async () => {
       // A repair may wait for another node.

@@ -8,6 +8,7 @@ import { appliedLogPositionKey } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 import type { LogPosition } from '../group/raft/log-entry.ts';
 import type { CommittedLogEntry } from '../group/raft-group.ts';
+import { isFailureOfStore, UnappliableLogEntryError } from '../group/state-machine.ts';
 import type { DatabaseRaftRef } from './raft-commands.ts';
 
 export interface AppliedLogIndexTrackerContext {
@@ -24,6 +25,9 @@ export class AppliedLogIndexTracker {
   #index: number;
   /** The last entry that a snapshot contains. Entries up to this index must not be applied again. */
   #snapshotIndex = 0;
+  /** The applied index when entries last failed for another reason than the store. */
+  #failedAfter: number | undefined;
+  #isDiverged = false;
   #work: Promise<unknown> = Promise.resolve();
 
   constructor(context: AppliedLogIndexTrackerContext) {
@@ -34,6 +38,11 @@ export class AppliedLogIndexTracker {
 
   get index(): number {
     return this.#index;
+  }
+
+  /** Whether an entry could not be applied. Its damage may have reached any database, so the next snapshot brings all in full. */
+  get isDiverged(): boolean {
+    return this.#isDiverged;
   }
 
   get group(): number {
@@ -49,6 +58,7 @@ export class AppliedLogIndexTracker {
   snapshotInstalled(index: number): void {
     this.#index = index;
     this.#snapshotIndex = index;
+    this.#isDiverged = false;
     this.lackingContents.clear();
   }
 
@@ -69,7 +79,11 @@ export class AppliedLogIndexTracker {
       this.runExclusive(async () => {
         const newEntries = entries.filter(({ index }) => index > this.#snapshotIndex);
         if (through.index <= this.#snapshotIndex) return;
-        await work(newEntries);
+        try {
+          await work(newEntries);
+        } catch (error) {
+          throw isFailureOfStore(error) ? error : this.#recordFailure(error, through);
+        }
         this.#index = through.index;
       });
     try {
@@ -80,6 +94,18 @@ export class AppliedLogIndexTracker {
       await repair();
       await applyNewEntries();
     }
+  }
+
+  /** A first failure may pass, as when a database is dropped during a write. A second one at the same place is the entry's. */
+  #recordFailure(cause: unknown, through: LogPosition): unknown {
+    const isLasting = cause instanceof UnappliableLogEntryError || this.#failedAfter === this.#index;
+    this.#failedAfter = this.#index;
+    if (!isLasting) return cause;
+    this.#isDiverged = true;
+    const reason = cause instanceof Error ? cause.message : String(cause);
+    return new UnappliableLogEntryError(`One of the entries ${this.#index + 1} to ${through.index} fails. ${reason}`, {
+      cause,
+    });
   }
 
   /** Records how far entries are applied. It belongs in the batch of their changes. */

@@ -188,11 +188,8 @@ function unappliableError(
   { error, id }: Extract<EditOutcome, { kind: 'failed' }>,
 ): UnappliableLogEntryError {
   const what = `document ${JSON.stringify(id)} of database ${database}`;
-  return new UnappliableLogEntryError(
-    `The log has a write of ${what} that cannot be applied here: ${error.message} This node takes no further part ` +
-      'in the group, because its data differs from that of the others. Start it with an empty data directory.',
-    { cause: error },
-  );
+  const message = `The log has a write of ${what} that cannot be applied here: ${error.message}`;
+  return new UnappliableLogEntryError(message, { cause: error });
 }
 
 type EverySetting = Record<Exclude<keyof RevisionWriteSettings, 'isOfClient'>, unknown>;

@@ -185,7 +185,9 @@ function encodeGeneral(command: RaftCommand): readonly Uint8Array[] {
 export function decodeRaftCommand(bytes: Uint8Array): RaftCommand {
   if (isCompactWriteCommandFormat(bytes[0])) return decodeCompactWriteCommand(bytes);
   if (bytes[0] !== FORMAT)
-    throw new UnappliableLogEntryError(`A log entry has the format ${bytes[0]}: a later version of Tercet wrote it.`);
+    throw new UnappliableLogEntryError(
+      `A log entry has the format ${bytes[0]}: it is damaged, or a later version of Tercet wrote it.`,
+    );
   const headerEnd = FIXED_BYTES + new DataView(bytes.buffer, bytes.byteOffset).getUint32(1);
   const header = parseLosslessJson(bytes.subarray(FIXED_BYTES, headerEnd)) as Header;
   let at = headerEnd;

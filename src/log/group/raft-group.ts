@@ -43,7 +43,7 @@ import { RaftInstanceSupervisor } from './replica-supervisor.ts';
 import { RaftGroupRpcEndpoint } from './rpc-endpoint.ts';
 import { type RaftGroupSettings, raftGroupDefaults } from './settings.ts';
 import type { SplitClusterWarning } from './split-cluster.ts';
-import type { RaftStateMachine } from './state-machine.ts';
+import type { RaftStateMachine, UnappliableLogEntryError } from './state-machine.ts';
 import type { RaftStatusSummary } from './status.ts';
 import { decodeLogTruncationIndex } from './truncation.ts';
 
@@ -186,6 +186,8 @@ export interface SnapshotFetchRequest {
   readonly scope: SnapshotDeltaOrFull;
   /** References of databases that the disk damaged. They come in full, although the log reaches back to this node. */
   readonly damaged?: readonly number[];
+  /** For a caller that repeats the request by itself. */
+  readonly attemptsMax?: number;
 }
 
 export interface RaftGroupOptions {
@@ -233,6 +235,11 @@ export interface RaftGroupOptions {
   readonly onRecovered: (entries: readonly CommittedLogEntry[], epoch: RaftTerm) => Promise<void>;
   /** Called again and again until {@link RaftGroup.installSnapshot}. */
   readonly onSnapshotNeeded: (need: SnapshotFetchRequest) => void;
+  /**
+   * Called when entries cannot be applied. Resolves with whether a snapshot has been installed that includes the index `through`.
+   * Default: none is.
+   */
+  readonly replaceState?: (cause: UnappliableLogEntryError, through: number) => Promise<boolean>;
   /** The last index of the snapshot that a peer fetches from this node, or has just fetched; undefined: there is none. */
   readonly servedSnapshotIndexOf?: (peer: string) => number | undefined;
   readonly onDefect: (error: unknown) => void;

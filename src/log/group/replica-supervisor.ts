@@ -40,7 +40,7 @@ import {
 } from './removal.ts';
 import { RaftInstance } from './replica.ts';
 import type { RaftGroupSettings } from './settings.ts';
-import { UnappliableLogEntryError } from './state-machine.ts';
+import { isFailureOfStore, UnappliableLogEntryError } from './state-machine.ts';
 import {
   appliedLogPositionOf,
   buildRaftNodeStatus,
@@ -51,6 +51,9 @@ import {
 import { TruncatedEntryRecovery } from './truncated-entry-recovery.ts';
 
 type Listener = (status: RaftNodeStatus) => void;
+
+/** A replica that stopped at an entry begins again after this time, because a member that has applied it may be back by then. */
+const pauseAfterUnappliableMs = 60_000;
 
 export class RaftInstanceSupervisor {
   readonly options: RaftGroupOptions;
@@ -65,7 +68,8 @@ export class RaftInstanceSupervisor {
   #replica: RaftInstance | undefined;
   #expiry: RaftLogEntryExpiry | undefined;
   #replicaStopped: Promise<void> = Promise.resolve();
-  #isBroken = false;
+  /** By the monotonic clock. */
+  #pausedUntilMs = Number.NEGATIVE_INFINITY;
   /** Whether another id is being written down. */
   #isRenewing = false;
   #isStopped = false;
@@ -136,7 +140,7 @@ export class RaftInstanceSupervisor {
 
   /** Whether a new replica may begin from the state on the disk. */
   get mayOpen(): boolean {
-    return this.#replica === undefined && !this.#isBroken && !this.#isRenewing;
+    return this.#replica === undefined && this.options.clock.monotonic() >= this.#pausedUntilMs && !this.#isRenewing;
   }
 
   /** Begins a replica from the state on the disk, if there is a group. */
@@ -185,6 +189,7 @@ export class RaftInstanceSupervisor {
       random,
       read: stored.log,
       watchPersist: this.options.watchPersist,
+      replaceState: this.options.replaceState,
       send: (to, message) => this.#send(to, message),
       notice: (notice) => this.#notice(notice),
       isApplyAwaited: () => this.reads.isAwaited || this.#isGettingReady(),
@@ -192,11 +197,7 @@ export class RaftInstanceSupervisor {
         this.#visible = laterLogPosition(this.#visible, position);
       },
       applied: () => this.#applied(),
-      failed: (cause) => {
-        if (cause instanceof UnappliableLogEntryError) return this.#failPermanently(cause);
-        this.#stopReplica();
-        this.options.log.warn({ err: cause }, 'the replica stopped until the disk takes writes again');
-      },
+      failed: (cause) => this.#fail(cause),
       broken: (error) => this.#failPermanently(error),
     });
     this.#visible = laterLogPosition(this.#visible, appliedLogPositionOf(this.#replica));
@@ -314,9 +315,22 @@ export class RaftInstanceSupervisor {
     }
   }
 
+  #fail(err: Error): void {
+    const { clock, log } = this.options;
+    this.#stopReplica();
+    if (err instanceof UnappliableLogEntryError) {
+      this.#pausedUntilMs = clock.monotonic() + pauseAfterUnappliableMs;
+      log.error(
+        { err },
+        'an entry of the log cannot be applied here, and no other member has given its effects: this node leaves the group for a minute, and then tries again. If all nodes say this, restore a backup into a new cluster',
+      );
+    } else if (isFailureOfStore(err)) log.warn({ err }, 'the replica stopped until the disk takes writes again');
+    else log.warn({ err }, 'the replica stopped at an error, and begins again from its disk');
+  }
+
   /** Ends the replica, and lets no other one begin in this process. */
   #failPermanently(error: unknown): void {
-    this.#isBroken = true;
+    this.#pausedUntilMs = Number.POSITIVE_INFINITY;
     this.#stopReplica();
     this.options.onDefect(error);
   }

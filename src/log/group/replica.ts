@@ -7,7 +7,7 @@
  *                               ├── apply   ──► state machine
  *                               └── notice  ──► RaftInstanceSupervisor
  *
- * A replica ends when it is stopped, when the disk refuses something (`failed`), or when the core breaks an invariant of its own
+ * A replica ends when it is stopped, when the disk refuses something or an entry fails (`failed`), or when the core breaks an invariant of its own
  * (`broken`). After a refusal nobody knows what the disk holds, so the next replica reads it again.
  */
 
@@ -29,6 +29,7 @@ import type { RaftMessage } from './raft/messages.ts';
 import { createRaftState, wrapRaftForDriver } from './raft/raft.ts';
 import { idleHeartbeatTicksOf, type RaftOptions, type RaftState } from './raft/state.ts';
 import type { CommittedLogEntry, RaftGroupOptions } from './raft-group.ts';
+import { UnappliableLogEntryError } from './state-machine.ts';
 
 /** The log of a group that this node belongs to, as it was read from the disk. */
 export type RaftLogWithDurableState = DecodedRaftLog & { readonly durable: NonNullable<DecodedRaftLog['durable']> };
@@ -41,6 +42,7 @@ export type LogPersistObserver = (
 ) => DiskWriteCallback;
 
 export interface RaftInstanceOptions extends Pick<RaftGroupOptions, 'store' | 'stateMachine' | 'clock' | 'random'> {
+  readonly replaceState?: RaftGroupOptions['replaceState'];
   /** See {@link RaftGroupOptions.number}. */
   readonly group: number;
   readonly self: NodeId;
@@ -233,9 +235,10 @@ export class RaftInstance {
     const forced = forcedMembershipPosition(this.raft);
     this.#options.becomesVisible(through);
     this.#pacer.recordBatchStart();
+    const applyInLineage = forced === undefined ? apply : () => stateMachine.enterLineage(forced).then(apply);
     this.#runTracked(
       this.#applies,
-      forced === undefined ? apply : () => stateMachine.enterLineage(forced).then(apply),
+      () => applyInLineage().catch((error: unknown) => this.#replaceState(error, through)),
       (error) => {
         if (error !== undefined) return onDone(error);
         this.#applied = Math.max(this.#applied, last.index);
@@ -243,6 +246,14 @@ export class RaftInstance {
         this.#pacer.scheduleNext(() => this.#guard(() => onDone(undefined)));
       },
     );
+  }
+
+  /** Takes the effects of entries that cannot be applied from another member, or throws the error again. */
+  async #replaceState(error: unknown, through: LogPosition): Promise<void> {
+    const isUnappliable = error instanceof UnappliableLogEntryError && !this.#isOver;
+    if (!isUnappliable || (await this.#options.replaceState?.(error, through.index)) !== true) throw error;
+    // This replica may lead one day, and must not send its copies of these entries then.
+    this.request({ kind: 'truncate_prefix', through: through.index });
   }
 
   /** Runs `work` and calls back in a later event; {@link stop} waits for it. */

@@ -109,7 +109,7 @@ export class SnapshotFetcher extends BackgroundTask {
 
   async #run(): Promise<void> {
     const { log } = this.#context;
-    for (let attempt = 1; attempt <= attemptsMax; attempt += 1) {
+    for (let attempt = 1; attempt <= (this.#need?.attemptsMax ?? attemptsMax); attempt += 1) {
       const need = this.#need;
       if (need === undefined || this.isClosed) break;
       try {
@@ -139,7 +139,7 @@ export class SnapshotFetcher extends BackgroundTask {
     // Another leader's log may have reached back far enough in the meantime.
     const { damaged = [] } = need;
     if (need.scope === 'changes' && damaged.length === 0 && basis >= need.atLeast) return;
-    const have = need.scope === 'whole' ? [] : await this.#positions(damaged);
+    const have = need.scope === 'whole' || catalog.log.isDiverged ? [] : await this.#positions(damaged);
     const asked = { atLeast: damaged.length === 0 ? need.atLeast : basis, applied: basis, have };
     const manifest = (await this.#knowsPaging(need.from))
       ? await this.#openInPages(need.from, asked)
