@@ -27,8 +27,8 @@ import {
   untilStatus,
 } from './single-leader-cluster.ts';
 
-/** The last release, and the oldest one that may be a peer. In a usual run, lasting-replications.test.ts upgrades that one. */
-const releases = casesOfRun([lastReleaseVersion()], ['0.3.0']);
+/** No operator has to pass through the last release. In a usual run, lasting-replications.test.ts upgrades the oldest one. */
+const releases = casesOfRun([lastReleaseVersion(), '0.4.0'], ['0.3.0']);
 const regionOf = { n1: 'seoul', n2: 'seoul', n3: 'paris' };
 /** Nine writers without a rest would take the processor time that a node needs to start. */
 const pauseMs = 50;
