@@ -1,14 +1,17 @@
 /**
  * Asks another node over plain HTTP for its cluster's uuid, members or leader. The wiring of a node uses it where no
- * peer stream exists: at the start, for `--join`, and before a forced promotion.
+ * peer stream exists: at the start, for `--join`, and before a forced promotion. The node stores what it learns, so
+ * it asks for a digest of each answer. Nodes before 0.6.0 send none.
  */
 
 import { request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
-import { json as readJson } from 'node:stream/consumers';
+import { buffer } from 'node:stream/consumers';
 import { normalizeNodeUrl, type PeerNode } from '../config/config.ts';
 import { type CommittedMembership, committedMembershipShape } from '../log/group/removal.ts';
 import { type JsonShape, json } from '../peers/json-shapes.ts';
+import type { LinkDamageRecorder } from '../peers/link-damage.ts';
+import { contentDigestOf, wantedContentDigest } from '../runtime/content-digest.ts';
 import { sharedDnsLookup } from '../runtime/dns-lookups.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
@@ -27,6 +30,7 @@ const leaderShape = json.object({ node: json.string, leader: maybeText });
 
 export interface PeerHttpRequestContext {
   readonly clock: Clock;
+  readonly linkDamage: Pick<LinkDamageRecorder, 'record'>;
   readonly tlsOptions: TlsConnectOptionsSource;
 }
 
@@ -91,7 +95,7 @@ export async function fetchLeaderKnownToPeer(
 function fetchJson<Result>(
   url: string,
   headers: Readonly<Record<string, string>>,
-  { clock, tlsOptions }: PeerHttpRequestContext,
+  { clock, linkDamage, tlsOptions }: PeerHttpRequestContext,
   shape: JsonShape<Result>,
 ): Promise<Result | undefined> {
   return new Promise((resolve) => {
@@ -99,7 +103,7 @@ function fetchJson<Result>(
     const request = send(url, {
       agent: false,
       ...tlsOptions(),
-      headers: { ...headers, accept: 'application/json' },
+      headers: { ...headers, accept: 'application/json', 'want-content-digest': wantedContentDigest },
       lookup: sharedDnsLookup,
     });
     const cancel = clock.after(timeoutMs, () => request.destroy());
@@ -109,7 +113,15 @@ function fetchJson<Result>(
     };
     request.on('error', () => end());
     request.once('response', (response) => {
-      readJson(response).then(end, () => end());
+      const digest = response.headers['content-digest'];
+      const parse = (bytes: Buffer): unknown => {
+        if (digest === undefined || digest === contentDigestOf(bytes)) return JSON.parse(bytes.toString());
+        linkDamage.record(new URL(url).origin, new Error('an answer fails its digest'));
+        return undefined;
+      };
+      buffer(response)
+        .then(parse)
+        .then(end, () => end());
     });
     request.end();
   });

@@ -11,6 +11,8 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { TercetError } from '../errors/errors.ts';
 import { peerProofFromHeaders } from '../runtime/peer-proof-headers.ts';
+import { type BlockChecksums, createBlockChecksums } from './block-checksums.ts';
+import { ChecksummedSocket } from './checksummed-socket.ts';
 import { monitorPeerHeartbeat } from './heartbeat/heartbeat-monitor.ts';
 import {
   applicationFrameKindMax,
@@ -22,6 +24,7 @@ import {
 } from './peer-frames.ts';
 import {
   buildHandshakeRefusal,
+  connectionIdOfProof,
   decidePeerHandshake,
   formatHandshakeAcceptance,
   formatHandshakeRefusal,
@@ -32,7 +35,7 @@ import {
 } from './peer-handshake.ts';
 import type { PeerEndpointOptions, PeerLinkStateAfterDial } from './peer-link.ts';
 import { PeerStream } from './peer-stream.ts';
-import { heartbeatOnlyPeerProtocol, oldestPeerProtocol } from './peer-versions.ts';
+import { heartbeatOnlyPeerProtocol, httpPeerProtocol, oldestPeerProtocol } from './peer-versions.ts';
 
 /** Thrown by a handler that did not begin the request. The peer then knows that the request had no effect. */
 export class PeerRequestRefusal extends Error {
@@ -87,10 +90,11 @@ export class PeerAcceptor {
     this.#options = options;
   }
 
-  accept(request: IncomingMessage, socket: Socket, head: Uint8Array): void {
+  /** Returns the connection, if the peer wants to send HTTP requests on it. */
+  accept(request: IncomingMessage, socket: Socket, head: Uint8Array): ChecksummedSocket | undefined {
     if (this.#isClosed) {
       socket.destroy();
-      return;
+      return undefined;
     }
     const { method = '', url: target = '', headers } = request;
     const decision = decidePeerHandshake(
@@ -98,12 +102,14 @@ export class PeerAcceptor {
       { ...this.#options, findNameClash: (name, process) => this.#findNameClash(name, process) },
     );
     if (decision.kind === 'refused') this.#refuse(socket, decision);
+    else if (decision.version === httpPeerProtocol) return this.#acceptHttp(decision, socket, head);
     else if (decision.version === heartbeatOnlyPeerProtocol) this.#monitorHeartbeat(decision, socket);
     else if (decision.version === oldestPeerProtocol) this.#acceptUnlessTooOld(decision, socket, head);
     else {
       this.#acceptStream(decision, socket, head);
       this.#options.onPeerDialled(decision.peer, decision.at);
     }
+    return undefined;
   }
 
   drop(peer: string): void {
@@ -156,14 +162,20 @@ export class PeerAcceptor {
     });
   }
 
-  #acceptStream({ peer, process, version, proof }: PeerHandshakeAcceptance, socket: Socket, head: Uint8Array): void {
-    this.#accepted.get(peer)?.stream.destroy('replaced by a newer stream');
-    socket.write(formatHandshakeAcceptance(version, this.#options.prover.prove(handshakeResponseToSign(proof))));
-    this.#open({ peer, process, isOldest: version === oldestPeerProtocol }, socket, head);
+  #confirm({ hasChecksums, proof, version }: PeerHandshakeAcceptance, socket: Socket): void {
+    const ownProof = this.#options.prover.prove(handshakeResponseToSign(proof, hasChecksums));
+    socket.write(formatHandshakeAcceptance(version, ownProof));
   }
 
-  #monitorHeartbeat({ peer, proof }: PeerHandshakeAcceptance, socket: Socket): void {
-    const { clock, log, onHeartbeatStopped, prover } = this.#options;
+  #acceptHttp(decision: PeerHandshakeAcceptance, socket: Socket, head: Uint8Array): ChecksummedSocket {
+    this.#confirm(decision, socket);
+    const onDamage = (error: Error) => this.#options.onDamage(decision.peer, error);
+    return new ChecksummedSocket({ socket, head, checksums: checksumsOf(decision), onDamage });
+  }
+
+  #monitorHeartbeat(decision: PeerHandshakeAcceptance, socket: Socket): void {
+    const { clock, log, onHeartbeatStopped } = this.#options;
+    const { peer } = decision;
     const end = () => socket.destroy();
     const stop = monitorPeerHeartbeat({
       clock,
@@ -177,12 +189,14 @@ export class PeerAcceptor {
     this.#heartbeatSockets.get(peer)?.destroy();
     this.#heartbeatSockets.set(peer, socket);
     socket.on('error', end).on('end', end).on('close', stop).setTimeout(0).resume();
-    socket.write(formatHandshakeAcceptance(heartbeatOnlyPeerProtocol, prover.prove(handshakeResponseToSign(proof))));
+    this.#confirm(decision, socket);
   }
 
-  #open(caller: Pick<AcceptedStream, 'peer' | 'process' | 'isOldest'>, socket: Socket, head: Uint8Array): void {
-    const { peer } = caller;
-    const { clock, limits, onDefect } = this.#options;
+  #acceptStream(decision: PeerHandshakeAcceptance, socket: Socket, head: Uint8Array): void {
+    const { hasChecksums, peer, process, version } = decision;
+    const { clock, limits, onDamage, onDefect } = this.#options;
+    this.#accepted.get(peer)?.stream.destroy('replaced by a newer stream');
+    this.#confirm(decision, socket);
     let resolve = () => {};
     const closed = new Promise<void>((done) => {
       resolve = done;
@@ -191,6 +205,8 @@ export class PeerAcceptor {
       socket,
       clock,
       limits,
+      checksums: hasChecksums ? checksumsOf(decision) : undefined,
+      onDamage: (error) => onDamage(peer, error),
       onDefect,
       onFrame: (frame) => this.#onFrame(accepted, frame),
       onClosed: (reason) => {
@@ -200,7 +216,8 @@ export class PeerAcceptor {
       },
     });
     const address = socket.remoteAddress ?? 'an address that is not known';
-    const accepted: AcceptedStream = { ...caller, address, stream, closed, requests: 0, requestBytes: 0 };
+    const isOldest = version === oldestPeerProtocol;
+    const accepted: AcceptedStream = { peer, process, isOldest, address, stream, closed, requests: 0, requestBytes: 0 };
     this.#accepted.set(peer, accepted);
     stream.start(head);
   }
@@ -254,4 +271,8 @@ export class PeerAcceptor {
     if (stream.offer({ kind: refusedRequestFrameKind, id, body: Buffer.from(reason) }, 'any') === undefined)
       stream.destroy('the peer does not read its answers');
   }
+}
+
+function checksumsOf({ proof }: PeerHandshakeAcceptance): BlockChecksums {
+  return createBlockChecksums(connectionIdOfProof(proof), 'accepting');
 }

@@ -9,7 +9,9 @@ import { peerProofFromHeaders, peerProofToHeaders } from '../runtime/peer-proof-
 import type { Clock } from '../runtime/ports.ts';
 import { defaultTlsConnectOptions, type TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 import { explainTlsError } from '../runtime/tls-errors.ts';
+import { type BlockChecksums, createBlockChecksums } from './block-checksums.ts';
 import {
+  connectionIdOfProof,
   explainPeerAuthFailure,
   handshakeResponseToSign,
   offersRetiredPeerProtocol,
@@ -24,6 +26,7 @@ import {
   explainPeerLacksBuckets,
   explainPeerTooOld,
   heartbeatOnlyPeerProtocol,
+  httpPeerProtocol,
   oldestPeerProtocol,
 } from './peer-versions.ts';
 
@@ -41,7 +44,14 @@ export interface PeerDialOptions {
 }
 
 export type PeerDialOutcome =
-  | { readonly kind: 'open'; readonly socket: Socket; readonly head: Buffer; readonly version: string }
+  | {
+      readonly kind: 'open';
+      readonly socket: Socket;
+      readonly head: Buffer;
+      readonly version: string;
+      /** Undefined: the peer runs a release before 0.6.0. */
+      readonly checksums: BlockChecksums | undefined;
+    }
   /** The peer answered and refused. Unless the refusal `isPassing`, further attempts fail until a person changes something. */
   | { readonly kind: 'refused'; readonly reason: string; readonly isTooOld?: boolean; readonly isPassing?: true }
   | { readonly kind: 'unreachable'; readonly reason: string };
@@ -63,6 +73,11 @@ export function dialPeer(options: PeerDialOptions, onOutcome: (outcome: PeerDial
     cancel = offer([oldestPeerProtocol], options, onOutcome);
   });
   return () => cancel();
+}
+
+/** Like {@link dialPeer}, for a connection that carries HTTP. A peer without checksums refuses it. */
+export function dialPeerForHttp(options: PeerDialOptions, onOutcome: (outcome: PeerDialOutcome) => void): () => void {
+  return offer([httpPeerProtocol], options, onOutcome);
 }
 
 function offer(
@@ -91,13 +106,9 @@ function offer(
     if (outcome !== undefined) onOutcome(outcome);
   }
   request.on('upgrade', (response, socket, head) => {
-    const reason = whyNotTrusted(response, { proof, to: handshake.to, prover, versions });
-    if (reason === undefined && !isFinished) {
-      const version = response.headers.upgrade ?? '';
-      return finish({ kind: 'open', socket: socket as Socket, head, version });
-    }
-    discard(socket);
-    if (reason !== undefined) finish({ kind: 'refused', reason });
+    const checked = checkAcceptance(response, { proof, to: handshake.to, prover, versions });
+    if (checked.kind === 'refused' || isFinished) discard(socket);
+    finish(checked.kind === 'refused' ? checked : { ...checked, socket: socket as Socket, head });
   });
   request.on('response', (response) => {
     const isTooOld = response.statusCode === 426 && offersRetiredPeerProtocol(response.headers.upgrade);
@@ -132,14 +143,19 @@ interface Offered {
   readonly versions: readonly string[];
 }
 
-function whyNotTrusted(
-  { statusCode, headers }: IncomingMessage,
-  { proof, to, prover, versions }: Offered,
-): string | undefined {
-  if (statusCode !== 101 || !versions.includes(headers.upgrade ?? '')) return 'It is not a node of Tercet.';
-  const outcome = prover.check(peerProofFromHeaders(headers) ?? '', handshakeResponseToSign(proof));
-  if (outcome.kind !== 'proven') return explainPeerAuthFailure(outcome);
-  return outcome.node === to ? undefined : `It is ${outcome.node}, not ${to}.`;
+function checkAcceptance({ statusCode, headers }: IncomingMessage, { proof, to, prover, versions }: Offered) {
+  const refusal = (reason: string) => ({ kind: 'refused', reason }) as const;
+  const version = headers.upgrade ?? '';
+  if (statusCode !== 101 || !versions.includes(version)) return refusal('It is not a node of Tercet.');
+  const check = (hasChecksums: boolean) =>
+    prover.check(peerProofFromHeaders(headers) ?? '', handshakeResponseToSign(proof, hasChecksums));
+  const withChecksums = check(true);
+  const hasChecksums = withChecksums.kind !== 'refused';
+  const outcome = hasChecksums ? withChecksums : check(false);
+  if (outcome.kind !== 'proven') return refusal(explainPeerAuthFailure(outcome));
+  if (outcome.node !== to) return refusal(`It is ${outcome.node}, not ${to}.`);
+  const checksums = hasChecksums ? createBlockChecksums(connectionIdOfProof(proof), 'dialling') : undefined;
+  return { kind: 'open', version, checksums } as const;
 }
 
 interface RefusalBody {

@@ -13,7 +13,7 @@
  *   │244: header of a long frame│244: 128 KiB of its body│a heartbeat│244: the next 128 KiB│ …
  *
  * Kinds up to 239 are those of messages.ts, and higher ones belong to the transport itself. Bodies are bytes, which the
- * transport does not read. Numbers are big-endian. Frames need no checksum: TCP has one, and stored data has its own.
+ * transport does not read. Numbers are big-endian. The checksums lie below the frames: see block-checksums.ts.
  */
 
 import { assert } from '../errors/errors.ts';

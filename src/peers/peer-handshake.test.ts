@@ -15,8 +15,10 @@ import {
   untilLinkUp,
 } from '../../test/support/peer-nodes.ts';
 import { peerAuthProofHeader } from '../runtime/peer-proof-headers.ts';
+import { createBlockChecksums } from './block-checksums.ts';
 import { packFramesIntoBuffers } from './peer-frames.ts';
 import {
+  connectionIdOfProof,
   decidePeerHandshake,
   formatHandshakeAcceptance,
   handshakeResponseToSign,
@@ -37,20 +39,22 @@ interface Invited {
 async function knock(
   n1: PeerTestNode,
   { target, proof, upgrade }: Invited = {},
-): Promise<{ socket: Socket; answer: string }> {
+): Promise<{ socket: Socket; answer: string; send: (bytes: Uint8Array) => void }> {
   const path = target ?? peerHandshakeRequestUrlPath({ from: 'n2', to: 'n1', ...run });
+  const sent = proof ?? createTestAuthenticator('n2').prove({ method: 'GET', target: path });
   const lines = [
     `GET ${path} HTTP/1.1`,
     'Host: n1',
     'Connection: Upgrade',
     `Upgrade: ${upgrade ?? 'tercet-peer/3'}`,
-    `Tercet-Peer: ${proof ?? createTestAuthenticator('n2').prove({ method: 'GET', target: path })}`,
+    `Tercet-Peer: ${sent}`,
   ];
   const socket = createConnection({ host: '127.0.0.1', port: n1.port });
   socket.on('error', () => socket.destroy());
   socket.write(`${lines.join('\r\n')}\r\n\r\n`);
   const answer = await new Promise<string>((resolve) => socket.once('data', (chunk) => resolve(String(chunk))));
-  return { socket, answer };
+  const { writer } = createBlockChecksums(connectionIdOfProof(sent), 'dialling');
+  return { socket, answer, send: (bytes) => void socket.write(Buffer.concat([...writer.encode([bytes])])) };
 }
 
 async function reasonOf(n1: PeerTestNode, invited: Invited): Promise<string> {
@@ -244,8 +248,11 @@ const rows = [
 test.each(rows)('$name instead of frames closes that stream and nothing else', async ({ bytes }) => {
   const { n1, n2 } = await startLinkedPair({ n1: { peers: ['n3'] } });
   const target = peerHandshakeRequestUrlPath({ from: 'n3', to: 'n1', ...run });
-  const { socket } = await knock(n1, { target, proof: createTestAuthenticator('n3').prove({ method: 'GET', target }) });
-  socket.write(bytes);
+  const { send, socket } = await knock(n1, {
+    target,
+    proof: createTestAuthenticator('n3').prove({ method: 'GET', target }),
+  });
+  send(bytes);
   await retryUntilPassing(() => expect(socket.destroyed).toBe(true));
   expect(n1.logged.at(-1)?.reason).toMatch(/^the peer sent an? (unexpected )?frame of/);
   await n2.transport.request('n1', 16, textToBuffer('still there'), { timeoutMs: 20_000 });
@@ -258,7 +265,7 @@ test('a second stream of a peer replaces its first', async () => {
   const first = await knock(n1);
   const second = await knock(n1);
   await retryUntilPassing(() => expect(first.socket.destroyed).toBe(true));
-  second.socket.write(Buffer.concat(packFramesIntoBuffers([{ kind: 16, id: 0, body: textToBuffer('on the second') }])));
+  second.send(Buffer.concat(packFramesIntoBuffers([{ kind: 16, id: 0, body: textToBuffer('on the second') }])));
   await retryUntilPassing(() => expect(n1.received.map(({ text }) => text)).toEqual(['on the second']));
   second.socket.destroy();
 });

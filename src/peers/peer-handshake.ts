@@ -2,7 +2,7 @@
  * The handshake that authenticates a connection between two nodes: an HTTP upgrade, after which the connection carries
  * frames. peer-dial.ts sends it, and PeerAcceptor decides on it.
  *
- *   n1 → n2   GET /_peer?from=n1&to=n2&cluster=<uuid>&process=<hex> HTTP/1.1
+ *   n1 → n2   GET /_peer?from=n1&to=n2&cluster=<uuid>&process=<hex>&checksums=crc32 HTTP/1.1
  *             Connection: Upgrade          Upgrade: tercet-peer/3
  *             Tercet-Peer: <n1's proof of this method and target>
  *   n2 → n1   HTTP/1.1 101 Switching Protocols
@@ -16,6 +16,9 @@
  *
  * Versions: the dialling node lists versions, best first. The other node takes the first one that it
  * supports too, or answers 426 with its own list. peer-versions.ts names them.
+ *
+ * Checksums: a node of 0.6.0 or later takes the offer in the target, and says so by the text that it proves. An older one ignores
+ * the offer. The proofs cover both, so damage can fail a handshake, but cannot leave a connection unchecked.
  */
 
 import { STATUS_CODES } from 'node:http';
@@ -25,11 +28,13 @@ import {
   explainPeerLacksBuckets,
   explainPeerTooOld,
   heartbeatOnlyPeerProtocol,
+  httpPeerProtocol,
   retiredPeerProtocol,
   supportedPeerProtocols,
 } from './peer-versions.ts';
 
 const peerPath = '/_peer';
+const checksums = 'crc32';
 
 /** The code of a refusal that ends by itself, when the peer's clock has passed the start of the refusing node. */
 export const peerJustStartedErrorCode = 'just_started';
@@ -64,12 +69,17 @@ export interface PeerHandshakeParameters {
 }
 
 export function peerHandshakeRequestUrlPath({ at, from, to, cluster, process }: PeerHandshakeParameters): string {
-  return `${peerPath}?${new URLSearchParams({ from, to, cluster, process, ...(at !== undefined && { at }) })}`;
+  return `${peerPath}?${new URLSearchParams({ from, to, cluster, process, checksums, ...(at !== undefined && { at }) })}`;
 }
 
 /** The text that the accepting node proves: it shows that the node has seen this very request. */
-export function handshakeResponseToSign(requestProof: string): PeerRequestToSign {
-  return { method: '101', target: peerProofToHeaders(requestProof)[peerAuthProofHeader]! };
+export function handshakeResponseToSign(requestProof: string, hasChecksums = false): PeerRequestToSign {
+  return { method: hasChecksums ? `101 ${checksums}` : '101', target: connectionIdOfProof(requestProof) };
+}
+
+/** A text that both ends know, and that no other connection has. */
+export function connectionIdOfProof(requestProof: string): string {
+  return peerProofToHeaders(requestProof)[peerAuthProofHeader]!;
 }
 
 /** Whether the `Upgrade` header asks for a stream between nodes, in any version. */
@@ -86,6 +96,7 @@ export interface PeerHandshakeAcceptance {
   /** Undefined: the node did not send it. */
   readonly at: string | undefined;
   readonly version: string;
+  readonly hasChecksums: boolean;
   readonly proof: string;
 }
 
@@ -143,11 +154,15 @@ export function decidePeerHandshake(
     return buildHandshakeRefusal(409, 'wrong_cluster', reason);
   }
   const at = parameters.get('at') ?? undefined;
+  const process = parameters.get('process') ?? '';
+  const hasChecksums = parameters.get('checksums') === checksums;
+  const acceptance = { kind: 'accepted', peer: from, process, at, hasChecksums, proof } as const;
+  // Each request on such a connection has to prove itself, as on any other.
+  if (upgrade === httpPeerProtocol && hasChecksums) return { ...acceptance, version: httpPeerProtocol };
   if (!isPeer(from, at)) {
     const reason = `${self} does not know a peer ${from}: add it with "tercet node add", or to its peers.`;
     return buildHandshakeRefusal(403, 'forbidden', reason);
   }
-  const process = parameters.get('process') ?? '';
   const other = context.findNameClash(from, process);
   if (other !== undefined) {
     const reason = `Another node called ${from} is connected to ${self}, from ${other}: give each node a name of its own (--node), or stop one of the two.`;
@@ -159,7 +174,7 @@ export function decidePeerHandshake(
   const knowsBuckets = version === bucketPeerProtocol || version === heartbeatOnlyPeerProtocol;
   if (!knowsBuckets && context.hasBucket?.() === true)
     return buildHandshakeRefusal(426, 'wrong_version', explainPeerLacksBuckets(from));
-  if (version !== undefined) return { kind: 'accepted', peer: from, process, at, version, proof };
+  if (version !== undefined) return { ...acceptance, version };
   const reason = offersRetiredPeerProtocol(upgrade)
     ? explainPeerTooOld(from)
     : `This node speaks ${supportedPeerProtocols.join(', ')}: update the older of the two.`;

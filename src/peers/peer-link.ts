@@ -12,12 +12,13 @@
  *             not_delivered                unknown
  */
 
+import type { Agent } from 'node:http';
 import type { PeerNode } from '../config/config.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
 import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 import { choosePeerUrlToDial } from './dialled-address.ts';
-import { dialPeer, type PeerDialOutcome } from './peer-dial.ts';
+import { dialPeer, type PeerDialOptions, type PeerDialOutcome } from './peer-dial.ts';
 import {
   failedRequestFrameKind,
   MalformedMessageError,
@@ -29,6 +30,7 @@ import {
   responseFrameKind,
 } from './peer-frames.ts';
 import type { PeerAuthenticator, PeerHandshakeContext } from './peer-handshake.ts';
+import { PeerHttpAgent } from './peer-http-agent.ts';
 import type { PeerTransportLimits } from './peer-limits.ts';
 import { type PeerFrameDeliveryOrder, PeerStream, type QueuedPeerFrame } from './peer-stream.ts';
 import { oldestPeerProtocol } from './peer-versions.ts';
@@ -87,6 +89,7 @@ export interface PeerEndpointOptions extends Pick<PeerHandshakeContext, 'hasBuck
   readonly clock: Clock;
   readonly log: Logger;
   readonly limits: PeerTransportLimits;
+  readonly onDamage: (peer: string, error: Error) => void;
   readonly onDefect: (error: unknown) => void;
 }
 
@@ -115,6 +118,9 @@ export class PeerLink {
   readonly #options: PeerLinkOptions;
   readonly #pending = new Map<number, PendingRequest>();
   readonly #awaitingDial: ((state: PeerLinkStateAfterDial) => void)[] = [];
+  readonly #httpAgent: PeerHttpAgent;
+  /** Only a handshake can tell this, so a peer that has never answered gets checksums. */
+  #lacksChecksums = false;
   #state: PeerLinkState = { kind: 'down', reason: 'not started', isRefused: false };
   #stream: PeerStream | undefined;
   #address: string | undefined;
@@ -130,6 +136,16 @@ export class PeerLink {
 
   constructor(options: PeerLinkOptions) {
     this.#options = options;
+    const { onDamage, peer } = options;
+    this.#httpAgent = new PeerHttpAgent(
+      () => this.#dialOptions(peer.url),
+      (error) => onDamage(peer.name, error),
+    );
+  }
+
+  /** Undefined: the peer runs a release before 0.6.0, and takes only plain HTTP. */
+  get httpAgent(): Agent | undefined {
+    return this.#lacksChecksums ? undefined : this.#httpAgent;
   }
 
   get url(): string {
@@ -161,18 +177,14 @@ export class PeerLink {
   wake(): void {
     if (this.#isClosed || this.#state.kind !== 'down') return;
     this.#cancelWait();
-    const { peer, self, process, cluster, prover, clock, limits, tlsOptions, hasBucket } = this.#options;
+    const { peer } = this.#options;
     this.#setState({ kind: 'connecting' });
-    const handshake = { from: self, to: peer.name, cluster, process, at: this.#options.ownUrl?.() };
     const url = choosePeerUrlToDial({ url: peer.url, reportedUrl: this.#reportedUrl, failures: this.#failures });
-    this.#cancelWait = dialPeer(
-      { url, handshake, prover, clock, tlsOptions, hasBucket, connectMsMax: limits.connectMsMax },
-      (outcome) => {
-        if (outcome.kind !== 'open') return this.#onDown(outcome);
-        this.#onOpen(outcome);
-        if (url !== peer.url) this.#options.onMoved?.({ name: peer.name, url });
-      },
-    );
+    this.#cancelWait = dialPeer(this.#dialOptions(url), (outcome) => {
+      if (outcome.kind !== 'open') return this.#onDown(outcome);
+      this.#onOpen(outcome);
+      if (url !== peer.url) this.#options.onMoved?.({ name: peer.name, url });
+    });
   }
 
   send(kind: number, body: PeerMessageBytes, order: PeerFrameDeliveryOrder): PeerSendOutcome {
@@ -201,6 +213,7 @@ export class PeerLink {
     if (this.#isClosed) return Promise.resolve();
     this.#isClosed = true;
     this.#cancelWait();
+    this.#httpAgent.retire();
     const stream = this.#stream;
     if (stream === undefined) {
       this.#setState({ kind: 'down', reason: 'closed', isRefused: false });
@@ -210,6 +223,12 @@ export class PeerLink {
       this.#whenClosed = resolve;
       stream.end('closed');
     });
+  }
+
+  #dialOptions(url: string): PeerDialOptions {
+    const { peer, self, process, cluster, prover, clock, limits, tlsOptions, hasBucket } = this.#options;
+    const handshake = { from: self, to: peer.name, cluster, process, at: this.#options.ownUrl?.() };
+    return { url, handshake, prover, clock, tlsOptions, hasBucket, connectMsMax: limits.connectMsMax };
   }
 
   #offer(frame: OutgoingPeerFrame, order: PeerFrameDeliveryOrder): QueuedPeerFrame | Exclude<PeerSendOutcome, 'sent'> {
@@ -224,12 +243,14 @@ export class PeerLink {
     return this.#lastId;
   }
 
-  #onOpen({ socket, head, version }: Extract<PeerDialOutcome, { kind: 'open' }>): void {
-    const { clock, limits, log, peer, onDefect } = this.#options;
+  #onOpen({ checksums, socket, head, version }: Extract<PeerDialOutcome, { kind: 'open' }>): void {
+    const { clock, limits, log, peer, onDamage, onDefect } = this.#options;
     const stream = new PeerStream({
       socket,
       clock,
       limits,
+      checksums,
+      onDamage: (error) => onDamage(peer.name, error),
       onDefect,
       onFrame: (frame) => this.#onFrame(frame),
       onSteady: () => {
@@ -239,8 +260,9 @@ export class PeerLink {
     });
     this.#stream = stream;
     this.#address = socket.remoteAddress;
+    this.#lacksChecksums = checksums === undefined;
     this.#loggedReason = undefined;
-    log.info({ peer: peer.name, url: peer.url }, 'linked to a peer');
+    log.info({ peer: peer.name, url: peer.url, checksums: checksums !== undefined }, 'linked to a peer');
     stream.start(head);
     this.#setState({ kind: 'up', sinceMs: clock.now(), ...(version === oldestPeerProtocol && { isOldest: true }) });
   }

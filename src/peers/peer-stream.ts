@@ -13,7 +13,7 @@
  *                                 ├─► at every flush: all short ones, then a little of the long one
  *   long frames    [64 MB] ──► a ─┘   (a: short, but must not come before the long one)
  *
- * Incoming frames are passed on one by one, in order. Invalid bytes end the stream.
+ * Incoming frames are passed on one by one, in order. Invalid or damaged bytes end the stream.
  *
  * Both ends send heartbeats. A node counts the peer's silence in its own heartbeats, not in time, so that a process that was
  * paused does not take its own pause for the peer's silence.
@@ -23,6 +23,7 @@ import type { Socket } from 'node:net';
 import { scheduleAlignedTimer } from '../runtime/aligned-timer.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { runAtEndOfTick } from '../runtime/tick-end.ts';
+import { type BlockChecksums, DamagedBytesError } from './block-checksums.ts';
 import {
   concatMessageBuffers,
   fragmentFrameKind,
@@ -60,6 +61,9 @@ export interface PeerStreamOptions {
   readonly socket: Socket;
   readonly clock: Clock;
   readonly limits: PeerTransportLimits;
+  /** Undefined: the peer runs a release before 0.6.0. */
+  readonly checksums: BlockChecksums | undefined;
+  readonly onDamage: (error: DamagedBytesError) => void;
   /** Throws MalformedMessageError for invalid content. Any other error is a defect of the program. */
   readonly onFrame: (frame: PeerFrame) => void;
   /** Called at every heartbeat after the first: the stream has proved stable. */
@@ -201,15 +205,25 @@ export class PeerStream {
   }
 
   #read(chunk: Uint8Array): void {
-    this.#hasReceived = true;
+    const { checksums, onDamage, onDefect, onFrame } = this.#options;
     try {
-      for (const frame of this.#framesIn(chunk)) {
-        if (this.#closing === 'now') return;
-        if (frame.kind !== heartbeatFrameKind) this.#options.onFrame(frame);
+      for (const bytes of checksums?.reader.push(chunk) ?? [chunk]) {
+        // Only checked bytes end a silence. After a loss, heartbeats would fill the unfinished block for minutes.
+        this.#hasReceived = true;
+        for (const frame of this.#framesIn(bytes)) {
+          if (this.#closing === 'now') return;
+          if (frame.kind !== heartbeatFrameKind) onFrame(frame);
+        }
       }
     } catch (error) {
-      if (!(error instanceof MalformedMessageError)) this.#options.onDefect(error);
-      this.destroy(error instanceof MalformedMessageError ? `the peer sent ${error.message}` : 'a defect in this node');
+      if (error instanceof MalformedMessageError) this.destroy(`the peer sent ${error.message}`);
+      else if (error instanceof DamagedBytesError) {
+        onDamage(error);
+        this.destroy('bytes changed on their way');
+      } else {
+        onDefect(error);
+        this.destroy('a defect in this node');
+      }
     }
   }
 
@@ -236,11 +250,11 @@ export class PeerStream {
 
   #flush(): void {
     this.#isFlushDue = false;
-    const { socket } = this.#options;
+    const { checksums, socket } = this.#options;
     if (this.#closing === 'now' || socket.writableNeedDrain) return;
-    const batch = this.#takeBatch();
+    const buffers = packFramesIntoBuffers([...this.#takeBatch(), ...this.#takeFragments()]);
     socket.cork();
-    for (const bytes of packFramesIntoBuffers([...batch, ...this.#takeFragments()])) socket.write(bytes);
+    for (const bytes of checksums?.writer.encode(buffers) ?? buffers) socket.write(bytes);
     socket.uncork();
     if (this.#isEmpty) {
       if (this.#closing === 'after_queue') socket.end();

@@ -14,19 +14,21 @@
  * 3. The bytes that wait for a peer are limited. Beyond the limit `send` drops the message and reports that.
  * 4. A request that failed as `not_delivered` was not begun by the peer and never will be.
  * 5. Invalid bytes close the stream on which they arrived, and have no other effect.
+ * 6. So do bytes that changed on their way, unless the peer runs a release before 0.6.0 (block-checksums.ts).
  *
  * peer-link.ts is the dialling end, peer-acceptor.ts the accepting end, and peer-stream.ts their common part. TLS encrypts the
  * streams to a peer whose address begins with https://. Left out: the membership of groups. A peer here is only a name and an
  * address.
  */
 
-import type { IncomingMessage } from 'node:http';
+import type { Agent, IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { PeerNode } from '../config/config.ts';
 import { peerProofToHeaders } from '../runtime/peer-proof-headers.ts';
 import type { RandomSource } from '../runtime/ports.ts';
 import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
+import type { ChecksummedSocket } from './checksummed-socket.ts';
 import { HeartbeatSender, type HeartbeatTarget } from './heartbeat/heartbeat-sender.ts';
 import { PeerAcceptor, type PeerMessageHandler, type PeerRequestHandler } from './peer-acceptor.ts';
 import type { PeerMessageBytes } from './peer-frames.ts';
@@ -67,8 +69,10 @@ export interface PeerTransport {
   readonly takesPeers: boolean;
   /** Starts to dial. Call it once this node listens itself. */
   start(): void;
-  /** For the HTTP server: takes over a connection that asks for a stream between nodes. */
-  readonly accept: (request: IncomingMessage, socket: Duplex, head: Uint8Array) => void;
+  /** For the HTTP server: takes over a connection that asks for a stream between nodes. It gets back one that carries HTTP. */
+  readonly accept: (request: IncomingMessage, socket: Duplex, head: Uint8Array) => ChecksummedSocket | undefined;
+  /** The agent for HTTP requests to a peer, whatever its URL's scheme is. Undefined: the peer takes only plain HTTP. */
+  readonly httpAgentOf: (peer: string) => Agent | undefined;
   /** Adds a peer, or changes the address of a known one. */
   addPeer(peer: PeerNode): void;
   removePeer(name: string): Promise<void>;
@@ -94,7 +98,8 @@ export interface PeerTransport {
 export const noopPeerTransport: PeerTransport = {
   takesPeers: false,
   start() {},
-  accept: (_request, socket) => socket.destroy(),
+  accept: (_request, socket) => void socket.destroy(),
+  httpAgentOf: () => undefined,
   addPeer() {},
   removePeer: async () => {},
   send: () => 'link_down',
@@ -165,6 +170,7 @@ export function createPeerTransport(options: PeerTransportOptions): PeerTranspor
       for (const link of links.values()) link.wake();
     },
     accept: (request, socket, head) => acceptor.accept(request, socket as Socket, head),
+    httpAgentOf: (peer) => links.get(peer)?.httpAgent,
     addPeer,
     async removePeer(name) {
       const link = links.get(name);

@@ -14,6 +14,9 @@
  * protocol as its second choice. A peer that takes the second choice runs 0.3.0, and is dialled again with version 2
  * (peer-dial.ts). A handshake with version 2 waits until the node has dialled back in this way (peer-acceptor.ts). So
  * no frame ever passes between this node and an older one.
+ *
+ * Checksums, since 0.6.0, are no version: no proof covers the `Upgrade` header, so one changed bit could turn them off.
+ * peer-handshake.ts negotiates them.
  */
 
 const oldestPeerRelease = '0.3.0';
@@ -26,6 +29,8 @@ export const oldestPeerProtocol = 'tercet-peer/2';
 export const supportedPeerProtocols: readonly string[] = [bucketPeerProtocol, currentPeerProtocol, oldestPeerProtocol];
 /** In place of a version: the connection carries no frames, only heartbeats (heartbeat/heartbeat-sender.ts). */
 export const heartbeatOnlyPeerProtocol = 'tercet-peer/pulse';
+/** In place of a version: the connection carries HTTP with checksums (checksummed-socket.ts). */
+export const httpPeerProtocol = 'tercet-peer/http';
 /** A node that has no version in common with this one, and speaks this one, is the older of the two. */
 export const retiredPeerProtocol = 'tercet-peer/1';
 

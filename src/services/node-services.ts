@@ -3,7 +3,7 @@
  * replications. The composition root (node.ts) provides the implementations.
  */
 
-import type { IncomingMessage } from 'node:http';
+import type { Agent, IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { AdjustableLimits } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
@@ -135,8 +135,12 @@ export interface ClusterConfigService {
   ): Promise<void>;
 }
 
-/** Takes over a connection on which a peer opens a stream between nodes. */
-export type PeerConnectionHandler = (request: IncomingMessage, socket: Duplex, head: Buffer) => void;
+/** Takes over a connection on which a peer opens a stream between nodes. It returns a stream that carries HTTP requests. */
+export type PeerConnectionHandler = (
+  request: IncomingMessage,
+  socket: Duplex,
+  head: Buffer,
+) => (Duplex & { readonly bytesRead: number }) | undefined;
 
 /**
  * Functions that see every document of a database when it is written or read. In a database with hooks, they decide who
@@ -516,6 +520,8 @@ export interface NodeServices {
     readonly storeHealth: () => StoreHealth;
     /** Peers that answer but refuse this node, or are refused by it, and what to do. */
     readonly peerRefusals?: () => readonly { readonly peer: string; readonly reason: string }[];
+    /** By peer: the connections that this node gave up, because their bytes had changed on the way. */
+    readonly linkDamage?: ReadonlyMap<string, number>;
     /** The space on the disk of the data directory; undefined when the system does not tell. */
     readonly diskSpace?: () => Promise<{ readonly freeBytes: number; readonly sizeBytes: number } | undefined>;
     /** The number of values that the disk changed and that are lost here, and of bytes that were corrected. */
@@ -528,6 +534,8 @@ export interface NodeServices {
   readonly settings?: ClusterConfigService;
   /** Absent in a node without peers. */
   readonly acceptPeer?: PeerConnectionHandler;
+  /** The agent whose connections to a peer have checksums. Undefined: the peer takes only plain HTTP. */
+  readonly peerAgentOf?: (peer: string) => Agent | undefined;
   /** Called with errors that clients see only as status 500. They are defects of Tercet. */
   readonly reportDefect?: (error: unknown, request: string) => void;
   /**

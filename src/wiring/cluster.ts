@@ -15,10 +15,8 @@ import { computeReplicaPlacement } from '../leaderless/core/placement.ts';
 import { sha256Digest128 } from '../runtime/digest.ts';
 import { clusterStatusRequest, type PeerNetwork } from './peer-network.ts';
 
-export function buildClusterOptions(
-  settings: NodeSettings,
-  { addresses, clock, peerHeaders, transport, tlsOptions }: PeerNetwork & PeerHttpRequestContext,
-) {
+export function buildClusterOptions(settings: NodeSettings, network: PeerNetwork & PeerHttpRequestContext) {
+  const { addresses, peerHeaders, transport } = network;
   const { join, leaderChoice, peers, readLease, secret } = settings;
   return {
     leaderChoice,
@@ -33,8 +31,8 @@ export function buildClusterOptions(
       const link = transport.linkState(node);
       return link.kind === 'up' && link.isOldest !== true;
     },
-    fetchLeader: (url) => fetchLeaderKnownToPeer(url, peerHeaders(clusterStatusRequest), { clock, tlsOptions }),
-    fetchMembership: (url) => fetchCommittedMembership(url, peerHeaders(clusterStatusRequest), { clock, tlsOptions }),
+    fetchLeader: (url) => fetchLeaderKnownToPeer(url, peerHeaders(clusterStatusRequest), network),
+    fetchMembership: (url) => fetchCommittedMembership(url, peerHeaders(clusterStatusRequest), network),
     placeOwners: ({ identity, n, nodes }) =>
       computeReplicaPlacement({ database: identity, nodes, n }, sha256Digest128).owners,
     peerHeaders: (request) => ({ ...peerHeaders(request), [onBehalfOfHeader]: request.onBehalfOf }),

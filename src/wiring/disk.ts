@@ -10,7 +10,7 @@ import {
   saveDataDirectoryLocation,
   saveNewClusterIdentity,
 } from '../cluster/node-identity.ts';
-import { fetchClusterUuid } from '../cluster/peer-http-requests.ts';
+import { fetchClusterUuid, type PeerHttpRequestContext } from '../cluster/peer-http-requests.ts';
 import type { NodeSettings } from '../config/config.ts';
 import { Databases, type DatabasesContext } from '../database/databases.ts';
 import { TercetError } from '../errors/errors.ts';
@@ -18,7 +18,6 @@ import type { DesignFunctionDispatcher } from '../functions/design-function-disp
 import { AuditTrail } from '../runtime/audit-trail.ts';
 import { sha256Digest128 } from '../runtime/digest.ts';
 import type { Logger } from '../runtime/logger.ts';
-import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 import type { WriteRoutesByStrategy } from '../services/strategy.ts';
 import { forceNewCluster } from './force-new-cluster.ts';
 import type { NodeKeyValueStore } from './host-machine.ts';
@@ -33,11 +32,11 @@ interface DiskContext extends ClockRandomAndLogger {
 export async function establishNodeIdentity(
   settings: NodeSettings,
   disk: DiskContext,
-  tlsOptions: TlsConnectOptionsSource,
+  requester: Omit<PeerHttpRequestContext, 'clock'>,
 ): Promise<NodeIdentity> {
   if (!settings.isInMemory) await enforceAdminMarkerFile(settings);
   const diskUuid = disk.store.identity;
-  const fetchUuid = (url: string) => fetchClusterUuid(url, { clock: disk.clock, tlsOptions });
+  const fetchUuid = (url: string) => fetchClusterUuid(url, { ...requester, clock: disk.clock });
   const open = settings.isInMemory ? createInMemoryNodeIdentity : openNodeIdentity;
   const identity = await open({ settings, directoryUuid: diskUuid, fetchClusterUuid: fetchUuid });
   if (identity.mustSeparate === true) {

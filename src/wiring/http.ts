@@ -50,6 +50,7 @@ export function createNodeHttpApp(
       secretFingerprints: context.peerSecrets.map(fingerprintOfSecret),
       storeHealth: () => store.health(),
       peerRefusals: () => [...refusals].map(([peer, reason]) => ({ peer, reason })),
+      linkDamage: context.linkDamage.counts,
       diskSpace: async () => (settings.isInMemory ? undefined : readDiskSpace(settings.dataDirectory)),
       storeDamage: () => {
         const { keys, repairedBytes } = store.damage();
@@ -73,7 +74,7 @@ export function createNodeHttpApp(
       tlsOptions: context.tlsOptions,
       onRenewed: (listener) => certificates.onRenewed(listener),
     },
-    ...(transport.takesPeers && { acceptPeer: transport.accept }),
+    ...(transport.takesPeers && { acceptPeer: transport.accept, peerAgentOf: transport.httpAgentOf }),
     reportBlockedWebPage: (text) => log.warn({}, text),
     reportDefect: (error, request) => log.error({ err: error, request }, 'answered 500, which is a defect'),
     auditLog: log,

@@ -19,6 +19,7 @@ import {
 } from '../config/config.ts';
 import { formatUrlHost, isWildcardHost, urlSchemeOf } from '../http/listening.ts';
 import { PeerInbox } from '../peers/inbox.ts';
+import type { LinkDamageRecorder } from '../peers/link-damage.ts';
 import {
   createPeerTransport,
   noopPeerTransport,
@@ -39,6 +40,7 @@ export interface PeerNetwork {
   readonly transport: PeerTransport;
   readonly inbox: PeerInbox;
   readonly wiretap: PeerWiretap;
+  readonly linkDamage: LinkDamageRecorder;
   readonly tlsOptions: TlsConnectOptionsSource;
   /** Empty: this node takes no peers. */
   readonly peerSecrets: KeyRing;
@@ -57,7 +59,9 @@ export interface ClockRandomAndLogger {
   readonly log: Logger;
 }
 
-type PeerNetworkContext = ClockRandomAndLogger & Pick<PeerTransportOptions, 'hasBucket'>;
+type PeerNetworkContext = ClockRandomAndLogger &
+  Pick<PeerTransportOptions, 'hasBucket'> &
+  Pick<PeerNetwork, 'linkDamage'>;
 
 export const clusterStatusRequest: SignedPeerRequest = { method: 'GET', target: '/_cluster' };
 
@@ -72,11 +76,13 @@ export async function openPeerNetwork(
   const peerSecrets = [oldSecret, secret].filter((each) => each !== undefined);
   const peerHeaders: PeerNetwork['peerHeaders'] = (request) =>
     secret === undefined ? {} : peerProofToHeaders(signPeerRequest(peerSecrets, name, request, ports.clock.now()));
-  const addresses = await openAddresses(settings, identity, { clock: ports.clock, peerHeaders, tlsOptions });
+  const { clock, linkDamage } = ports;
+  const addresses = await openAddresses(settings, identity, { clock, linkDamage, peerHeaders, tlsOptions });
   const wiretap = { listener: undefined };
   const network = {
     addresses,
     wiretap,
+    linkDamage,
     tlsOptions,
     peerSecrets,
     peerHeaders,
@@ -141,7 +147,7 @@ function createTransport(
   { name, limits }: NodeSettings,
   { clusterUuid: cluster }: NodeIdentity,
   { addresses, inbox, peerSecrets, refusals, tooOldPeers, tlsOptions, wiretap }: Omit<PeerNetwork, 'transport'>,
-  { clock, hasBucket, log, random }: PeerNetworkContext,
+  { clock, hasBucket, linkDamage, log, random }: PeerNetworkContext,
 ): PeerTransport {
   if (peerSecrets.length === 0) return noopPeerTransport;
   const { check } = createPeerAuthProofVerifier(peerSecrets, clock);
@@ -178,6 +184,7 @@ function createTransport(
     onHeartbeatStopped: (peer) => inbox.notifyPeerGone(peer),
     limits: { frameBytesMax: frameBytesMaxOf(limits) },
     ...tapPeerHandlers(wiretap, inbox),
+    onDamage: linkDamage.record,
     onDefect: (error) => log.error({ err: error }, 'a defect in a message to or from a peer'),
   });
 }

@@ -91,6 +91,7 @@ export async function startPeerNode(name: string, options: PeerTestNodeOptions =
     onMessage: (from, kind, bytes) => received.push({ from, kind, text: Buffer.from(bytes).toString() }),
     onRequest: (_from, _kind, bytes) => bytes,
     onState: (peer: string, state: PeerLinkState) => states.push(`${peer} ${state.kind}`),
+    onDamage: (_peer, error) => defects.push(error),
     onDefect: (error) => defects.push(error),
     ...overrides,
     limits: { ...testLimits, ...limits },

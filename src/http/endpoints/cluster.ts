@@ -7,7 +7,7 @@ import type { ClusterServices, NodeServices, RaftGroupStatus } from '../../servi
 import { describeDiskFault, diskFaultCodeOf, diskLostWritesErrorText } from '../exchange/disk-faults.ts';
 import { forwardedByNodeHeader, type HttpExchange } from '../exchange/exchange.ts';
 import { hasRequestBody } from '../exchange/request-body.ts';
-import { sendJsonResponse } from '../exchange/respond.ts';
+import { sendJsonResponse, sendJsonWithDigestIfWanted } from '../exchange/respond.ts';
 import {
   explainLostQuorum,
   peerUnreachableDurations,
@@ -42,7 +42,7 @@ export function handleGetClusterStatus(exchange: HttpExchange): void | Promise<v
   if (monitoring && rest === 'events') return handleClusterEventStream(exchange, monitoring);
   if (segments[1] === 'traces' && segments.length === 3) return handleGetWriteTrace(exchange);
   if (segments.length > 1) throw failure('not_found', 'missing');
-  sendJsonResponse(exchange, 200, clusterStatusToJson(services, cluster, integerQueryParameter(query, 'limit')));
+  sendJsonWithDigestIfWanted(exchange, clusterStatusToJson(services, cluster, integerQueryParameter(query, 'limit')));
 }
 
 /** @param limit the most databases whose ack policies are listed */

@@ -39,6 +39,7 @@ export async function handlePrometheusMetrics(exchange: HttpExchange): Promise<v
     ...(cluster === undefined ? [] : groupMetrics(cluster, exchange.services.databases)),
     ...regionMetrics(exchange.services),
     ...silenceMetrics(exchange.services),
+    linkDamageMetric(exchange.services),
     ...(await riskMetrics(exchange.services)),
     ...(leaderless === undefined ? [] : leaderlessMetrics(leaderless.metrics())),
   ];
@@ -350,6 +351,13 @@ function silenceMetrics(services: NodeServices): MetricFamily[] {
       ...samples('region', regionUnreachableDurations(services)),
     ),
   ].filter((family) => family.samples.length > 0);
+}
+
+/** Each peer begins at 0, so that `increase` sees its first damage. */
+function linkDamageMetric({ node: { linkDamage = new Map(), peers } }: NodeServices): MetricFamily {
+  const counts = new Map([...peers.map(({ name }) => [name, 0] as const), ...linkDamage]);
+  const samples = [...counts].map(([peer, value]) => ({ labels: { peer }, value }));
+  return counter('link_damage_total', 'Connections from a peer on which bytes changed, and were dropped.', samples);
 }
 
 async function riskMetrics({ monitoring }: NodeServices): Promise<MetricFamily[]> {

@@ -3,7 +3,7 @@
 import { failure } from '../../errors/errors.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { bufferRawBody, readJsonObjectBody } from '../exchange/request-body.ts';
-import { sendJsonResponse, writeResponseHead } from '../exchange/respond.ts';
+import { sendJsonResponse, sendJsonWithDigestIfWanted, writeResponseHead } from '../exchange/respond.ts';
 import { integerQueryParameter } from '../input/query-parameters.ts';
 import { ownJsonField } from '../input/request-json.ts';
 import { redirectToConsole, shouldRedirectToConsole } from './console.ts';
@@ -20,7 +20,7 @@ export function handleRootWelcome(exchange: HttpExchange): void {
     return;
   }
   const { node } = exchange.services;
-  sendJsonResponse(exchange, 200, {
+  sendJsonWithDigestIfWanted(exchange, {
     couchdb: 'Welcome',
     version: couchdbVersion,
     uuid: node.clusterUuid,

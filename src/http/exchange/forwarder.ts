@@ -14,6 +14,8 @@
  * 3. In all other cases the outcome is unknown.
  * 4. If part of the answer has been sent, the connection to the client is cut.
  *
+ * Bytes that change between the nodes break the connection (peers/checksummed-socket.ts), so they are no further case.
+ *
  * A paused or disconnected leader closes no connection. So a request also ends, as in case 3, when this node has known for a
  * moment that another node leads, or none.
  *
@@ -97,6 +99,11 @@ interface PendingForward {
   readonly outgoing: ClientRequest;
 }
 
+interface Connection {
+  readonly send: typeof httpRequest;
+  readonly agent: HttpAgent;
+}
+
 export function createRequestForwarder(
   clock: Clock,
   tlsOptions: TlsConnectOptionsSource = defaultTlsConnectOptions,
@@ -109,12 +116,18 @@ export function createRequestForwarder(
     watches.set(leadership, watch);
     return watch;
   };
+  const connectionTo = ({ services }: HttpExchange, { name, url }: PeerNode): Connection => {
+    // The agent of a peer does the TLS itself, below its checksums.
+    const agent = services.peerAgentOf?.(name);
+    if (agent !== undefined) return { send: httpRequest, agent };
+    const isTls = url.startsWith('https:');
+    return { send: isTls ? httpsRequest : httpRequest, agent: isTls ? agents.https : agents.http, ...tlsOptions() };
+  };
   return {
     forward: (exchange, to, timeout) => {
       exchange.endWithClient();
       exchange.trace?.recordHop('sent', 'forward', to.name);
-      const agent = to.url.startsWith('https:') ? agents.https : agents.http;
-      const outgoing = open(exchange, to, { agent, ...tlsOptions() });
+      const outgoing = open(exchange, to, connectionTo(exchange, to));
       const isBounded = typeof timeout === 'object' && 'answerMsMax' in timeout;
       const awaitsContinue = isBounded || hasStreamingBody(exchange);
       if (awaitsContinue) outgoing.setHeader('Expect', '100-continue');
@@ -168,9 +181,8 @@ function abortAfterTimeout(clock: Clock, outgoing: ClientRequest, answerMsMax: n
   outgoing.once('response', cancel).once('close', cancel);
 }
 
-function open(exchange: HttpExchange, to: PeerNode, connection: { readonly agent: HttpAgent }): ClientRequest {
-  const { protocol, hostname, port } = new URL(to.url);
-  const send = protocol === 'https:' ? httpsRequest : httpRequest;
+function open(exchange: HttpExchange, to: PeerNode, { send, ...connection }: Connection): ClientRequest {
+  const { hostname, port } = new URL(to.url);
   const { method } = exchange;
   const [, query] = /(\?.*)$/s.exec(exchange.request.url ?? '') ?? [];
   const target = `${formatUrlPath(exchange.segments)}${query ?? ''}`;

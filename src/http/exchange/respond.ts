@@ -2,6 +2,7 @@
 
 import { gzip } from 'node:zlib';
 import { type FailedWriteOutcome, failure, TercetError } from '../../errors/errors.ts';
+import { contentDigestOf, wantedContentDigest } from '../../runtime/content-digest.ts';
 import { corsResponseHeaders } from './cors.ts';
 import { matchesEntityTag } from './entity-tag.ts';
 import { clientDisconnectedError, type HttpExchange } from './exchange.ts';
@@ -63,6 +64,16 @@ export function sendJsonResponse(
   const isShort = text.length < gzipBytesMin;
   if (isShort && Buffer.byteLength(text) === text.length) finish(exchange, status, jsonType, text, headers);
   else sendBytesResponse(exchange, status, jsonType, Buffer.from(text), headers);
+}
+
+/** For the answers that other nodes ask for by plain HTTP: see cluster/peer-http-requests.ts. */
+export function sendJsonWithDigestIfWanted(exchange: HttpExchange, value: unknown): void {
+  if (exchange.header('want-content-digest') !== wantedContentDigest) {
+    sendJsonResponse(exchange, 200, value);
+    return;
+  }
+  const bytes = Buffer.from(`${JSON.stringify(value)}\n`);
+  finish(exchange, 200, jsonType, bytes, ['Content-Digest', contentDigestOf(bytes)]);
 }
 
 /** Sends one answer of known bytes, compressed if the client accepts that and it saves enough. */

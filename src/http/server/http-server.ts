@@ -4,6 +4,8 @@
  *
  *     port (listener.ts) ──► socket ──► ClientConnection ──► `node:http` ──► the handler, or a peer's stream
  *     in-process.ts      ──► stream ──┘                          └── client-errors.ts
+ *
+ * A peer that forwards requests upgrades its connection to one with checksums, which then begins anew as a stream.
  */
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
@@ -85,12 +87,12 @@ export class HttpServer {
   }
 
   /** Serves HTTP on a socket, or on a stream in memory. */
-  accept(socket: SocketLikeStream): void {
+  accept(socket: SocketLikeStream, isFromPort = socket instanceof Socket): void {
     const connection = new ClientConnection(socket, this.#connectionHooks);
     this.#timeouts.add(connection);
     this.parser.emit('connection', connection);
     // A request from inside the process takes no share of the connections.
-    if (socket instanceof Socket) this.#count(connection);
+    if (isFromPort) this.#count(connection);
     else this.#shared.connections.add(connection);
   }
 
@@ -164,7 +166,13 @@ export class HttpServer {
     const connection = clientConnectionOf(request);
     connections.release(connection);
     const { head, socket } = connection.release();
-    acceptPeer(request, socket, head);
+    const forwarding = acceptPeer(request, socket, head);
+    if (forwarding !== undefined) {
+      // The connection counts for the clients whose requests it carries.
+      connectionLimiter.remove(connection);
+      this.accept(forwarding, socket instanceof Socket);
+      return;
+    }
     // Anybody can ask for a stream between nodes. Only a caller who is not turned away has proven to be a peer.
     connectionLimiter.recordUsage(connection, {
       tenant: connectionLimiter.tenantOf(connection),

@@ -11,6 +11,9 @@ import type { NodePlatform } from '../../../src/wiring/host-machine.ts';
 
 type Packet = Buffer | 'open' | 'end' | 'reset';
 
+/** Gives the packets that arrive in place of one. */
+type Damage = (bytes: Buffer, from: string, to: string) => readonly Buffer[];
+
 export class Network {
   /** By host name: its packets take up to so much longer. */
   readonly extraDelayMs = new Map<string, number>();
@@ -18,6 +21,7 @@ export class Network {
   readonly #random: SeededRandom;
   readonly #ports = new Map<string, (socket: Socket) => void>();
   readonly #cuts = new Set<(from: string, to: string) => boolean>();
+  readonly #damages = new Set<Damage>();
   /** The deliveries that wait for a cut to heal. */
   readonly #held: (() => void)[] = [];
 
@@ -33,6 +37,12 @@ export class Network {
       this.#cuts.delete(isCut);
       for (const deliver of this.#held.splice(0)) deliver();
     };
+  }
+
+  /** @returns a function that ends the damage */
+  damage(damage: Damage): () => void {
+    this.#damages.add(damage);
+    return () => this.#damages.delete(damage);
   }
 
   /** The network of one process. When the process has `ended`, its connections close, and it reaches nobody. */
@@ -61,6 +71,13 @@ export class Network {
     };
   }
 
+  #damaged(packet: Packet, from: string, to: string): readonly Packet[] {
+    if (!Buffer.isBuffer(packet)) return [packet];
+    let packets: readonly Buffer[] = [packet];
+    for (const damage of this.#damages) packets = packets.flatMap((bytes) => damage(bytes, from, to));
+    return packets;
+  }
+
   #socket(from: string, to: string, other?: Socket): Socket {
     const packets: Packet[] = [];
     const delayMsMax = () => 4 + (this.extraDelayMs.get(from) ?? 0) + (this.extraDelayMs.get(to) ?? 0);
@@ -69,7 +86,7 @@ export class Network {
       if ([...this.#cuts].some((isCut) => isCut(from, to))) return void this.#held.push(travel);
       for (const packet of packets.splice(0)) {
         if (packet === 'open') answer();
-        else other?.receive(packet);
+        else for (const each of this.#damaged(packet, from, to)) other?.receive(each);
       }
     };
     const answer = () => {
@@ -120,6 +137,9 @@ class Socket extends Duplex {
   }
 
   readonly setNoDelay = () => this;
+  readonly setKeepAlive = () => this;
+  readonly ref = () => this;
+  readonly unref = () => this;
 
   setTimeout(idleMs: number): this {
     this.#idleMs = idleMs;
