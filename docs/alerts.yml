@@ -25,6 +25,10 @@ groups:
         expr: max by (peer) (tercet_peer_silent_seconds) > 300
         annotations:
           summary: "{{ $labels.peer }} has not answered another node for {{ $value | humanizeDuration }}"
+      - alert: TercetLinkDamage
+        expr: increase(tercet_link_damage_total[1h]) > 0
+        annotations:
+          summary: "Bytes from {{ $labels.peer }} changed on their way to {{ $labels.instance }}, and were dropped: check the network between them"
       - alert: TercetNodeFilling
         expr: tercet_node_filling == 1
         for: 30m
