@@ -37,21 +37,21 @@ afterAll(() => Promise.all([source.close(), target.close(), harness.close()]));
 test.each([
   ['damaged.backup', /The document "pay" of ledger cannot be read, in line \d+\./],
   ['points/', /The document "pay" of ledger cannot be read, in the point of 2\S+\./],
-])(
-  '--verify and a restore of %s name the document, and the other databases can be restored',
-  async (place, finding) => {
-    const backup = join(directory, place);
-    expect((await tercet(source, 'backup', backup)).code).toBe(0);
-    const verified = await tercet(source, 'backup', backup, '--verify');
-    expect(verified).toEqual({ code: 1, text: expect.stringMatching(finding) });
-    expect(verified.text).not.toContain('whole');
-    const before = target.databases.names();
-    const refusal = /nothing is restored. The document "pay" of ledger cannot be read/;
-    expect(await tercet(target, 'restore', backup)).toEqual({ code: 2, text: expect.stringMatching(refusal) });
-    expect(target.databases.names()).toEqual(before);
-    expect((await tercet(target, 'restore', backup, '--database', 'notes', '--as', `notes-${place[0]}`)).code).toBe(0);
-  },
-);
+])('--verify and a restore of %s name the document, and the others can be restored', async (place, finding) => {
+  const backup = join(directory, place);
+  expect((await tercet(source, 'backup', backup)).code).toBe(0);
+  const verified = await tercet(source, 'backup', backup, '--verify');
+  expect(verified).toEqual({ code: 1, text: expect.stringMatching(finding) });
+  expect(verified.text).not.toContain('whole');
+  const before = target.databases.names();
+  const refusal = /nothing is restored. The document "pay" of ledger cannot be read/;
+  expect(await tercet(target, 'restore', backup)).toEqual({ code: 2, text: expect.stringMatching(refusal) });
+  expect(target.databases.names()).toEqual(before);
+  const one = ['--database', 'ledger', '--document', 'sound', '--as', `ledger-${place[0]}`];
+  expect((await tercet(target, 'restore', backup, ...one)).code).toBe(0);
+  expect(await (await target.fetch(`/ledger-${place[0]}/sound`)).json()).toMatchObject({ euros: 100 });
+  expect((await tercet(target, 'restore', backup, '--database', 'notes', '--as', `notes-${place[0]}`)).code).toBe(0);
+});
 
 test('--verify calls a sound file whole, and a file with a changed byte damaged', async () => {
   const file = join(directory, 'sound.backup');

@@ -82,6 +82,13 @@ export function quotedIdOfBackupLine(text: string): string | undefined {
   return idAtStart.exec(text)?.[1];
 }
 
+/** Whether a restore of chosen documents passes over this line without reading it. */
+export function isLineOfOtherDocument({ text }: LineText, ids: ReadonlySet<string> | undefined): boolean {
+  if (ids === undefined) return false;
+  const id = quotedIdOfBackupLine(text);
+  return id !== undefined && !ids.has(JSON.parse(id));
+}
+
 function parseLeaf(text: string): BackupLeafDocument {
   const { _deleted, _id, _rev, _revisions } = JSON.parse(text) as {
     readonly _id: string;

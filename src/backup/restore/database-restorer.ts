@@ -12,7 +12,7 @@ import { isDbLockedByRestore } from '../../database/unfinished-restores.ts';
 import type { RevisionId } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { formatCountWithNoun } from '../../reporting/counts.ts';
-import { type BackupLeafMetadata, readBackupLineContent } from '../format/line-contents.ts';
+import { type BackupLeafMetadata, isLineOfOtherDocument, readBackupLineContent } from '../format/line-contents.ts';
 import type { BackupDatabaseHeader, BackupLine } from '../format/lines.ts';
 import { RestoreAttachmentSpool } from './attachment-spool.ts';
 import {
@@ -89,6 +89,10 @@ export class DatabaseRestorer {
   }
 
   async addLine(line: BackupLine): Promise<void> {
+    if (isLineOfOtherDocument(line, this.#options.ids)) {
+      this.#metadata = noMetadata;
+      return this.#finishLast();
+    }
     const content = readBackupLineContent(line);
     if (content.kind === 'data') return this.#last?.contents.add(content.bytes);
     await this.#finishLast();
@@ -99,12 +103,11 @@ export class DatabaseRestorer {
       const document = toBackupLeafRevision(content.leaf, this.#metadata, this.#previousId);
       this.#metadata = noMetadata;
       this.#previousId = document.id;
-      if (this.#options.ids?.has(document.id) === false) return;
       // The leaves of a document stay together, because a rule for conflicts would merge a part of them.
       const isFull = this.#batch.length >= restoreBatchDocumentsMax || this.#batchBytes >= restoreBatchBytesMax;
       if (isFull && (document.isWinner || this.#batchBytes >= 2 * restoreBatchBytesMax)) await this.#send();
       this.#last = { document, contents: new RestoreAttachmentSpool() };
-    } else if (content.kind === 'local' && this.#options.ids === undefined) {
+    } else if (content.kind === 'local') {
       await this.#writeLocal(content);
     }
   }

@@ -10,7 +10,7 @@ import { formatCount, formatNameList } from '../../reporting/counts.ts';
 import { perUserDatabaseTemplateName } from '../../sharing/shared-database-names.ts';
 import { type RereadableBackupFile, readBackupFileLines } from '../format/backup-file.ts';
 import { BackupMissingDataTracker } from '../format/gap-tracker.ts';
-import { describeUnreadableLine } from '../format/line-contents.ts';
+import { describeUnreadableLine, isLineOfOtherDocument } from '../format/line-contents.ts';
 import {
   type BackupDatabaseHeader,
   type BackupHeader,
@@ -25,7 +25,7 @@ import { requireNonMergingRestoreTarget, requirePerUserTemplateForRestore } from
 
 const listedNamesMax = 20;
 const unreadableAdvice =
-  '--database restores the other databases, and an earlier or later backup may have this one whole.';
+  '--database and --document restore the others, and an earlier or later backup may have this one whole.';
 
 /** Reads the whole file. @throws OptionsError */
 export async function checkRestorePreconditions(
@@ -60,7 +60,8 @@ export async function checkRestorePreconditions(
     }
     const current = names.at(-1) ?? '';
     const place = describeUnreadableLine(line, current);
-    if (place !== undefined && !unreadable.has(current)) unreadable.set(current, `${place}, in line ${line.number}.`);
+    if (place !== undefined && !unreadable.has(current) && !isLineOfOtherDocument(line, ids))
+      unreadable.set(current, `${place}, in line ${line.number}.`);
     if (line.kind !== 'doc' || place !== undefined) continue;
     if (current === '_users') erased.addAccount(leafIn(line));
     if (current === templatesDatabaseName) {
