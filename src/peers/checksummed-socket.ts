@@ -81,6 +81,7 @@ export class ChecksummedSocket extends Duplex {
   }
 
   #receive(chunk: Uint8Array): void {
+    if (this.destroyed) return;
     try {
       for (const bytes of this.#options.checksums.reader.push(chunk)) if (!this.push(bytes)) this.#socket.pause();
     } catch (error) {

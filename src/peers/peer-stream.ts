@@ -205,13 +205,14 @@ export class PeerStream {
   }
 
   #read(chunk: Uint8Array): void {
+    if (this.#isDestroyed()) return;
     const { checksums, onDamage, onDefect, onFrame } = this.#options;
     try {
       for (const bytes of checksums?.reader.push(chunk) ?? [chunk]) {
         // Only checked bytes end a silence. After a loss, heartbeats would fill the unfinished block for minutes.
         this.#hasReceived = true;
         for (const frame of this.#framesIn(bytes)) {
-          if (this.#closing === 'now') return;
+          if (this.#isDestroyed()) return;
           if (frame.kind !== heartbeatFrameKind) onFrame(frame);
         }
       }
@@ -225,6 +226,10 @@ export class PeerStream {
         this.destroy('a defect in this node');
       }
     }
+  }
+
+  #isDestroyed(): boolean {
+    return this.#closing === 'now';
   }
 
   *#framesIn(chunk: Uint8Array): Generator<PeerFrame, void, void> {

@@ -60,6 +60,10 @@ const exceptions: readonly Exception[] = [
     },
   },
   {
+    why: "Node's agent closes an idle connection just before the server would, by a timeout of its socket.",
+    uses: { 'src/peers/checksummed-socket.ts': ['setTimeout'] },
+  },
+  {
     why: 'All nodes of a process share the merge threads and the name lookups.',
     uses: {
       'src/database/conflicts/merge-queue.ts': ['setTimeout'],

@@ -94,11 +94,14 @@ describe('An entry that a replica cannot apply', () => {
     const stuck = who === 'the leader' ? leader : nodes.find((node) => node !== leader)!;
     await retryUntilPassing(() => expect(readBodyValue(stuck.databases.get('notes'), 'a')).toEqual({ n: 1 }));
     const notes = stuck.databases.get('notes');
+    await leader.cluster.createDatabase('own', { strategy: 'multi-leader' });
+    await retryUntilPassing(async () => void (await writeDocument(stuck.databases.get('own'), 'only here', { n: 1 })));
     // The snapshot brings another object for the database, which works.
     vi.spyOn(stuck.databases.get('ledger'), 'submitPastGate').mockRejectedValue(new UnappliableLogEntryError('wrong'));
     await proposeWrite(leader, 'a');
     await retryUntilPassing(() => expect(readBodyValue(stuck.databases.get('ledger'), 'a')).toEqual({}));
     expect(stuck.databases.get('notes')).not.toBe(notes);
+    expect(readBodyValue(stuck.databases.get('own'), 'only here')).toEqual({ n: 1 });
     await retryUntilPassing(async () => {
       await proposeWrite(await waitForLeaderAmong(nodes), 'b');
       for (const { databases } of nodes) expect(readBodyValue(databases.get('ledger'), 'b')).toEqual({});
