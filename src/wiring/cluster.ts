@@ -15,10 +15,8 @@ import { computeReplicaPlacement } from '../leaderless/core/placement.ts';
 import { sha256Digest128 } from '../runtime/digest.ts';
 import { clusterStatusRequest, type PeerNetwork } from './peer-network.ts';
 
-export function buildClusterOptions(
-  settings: NodeSettings,
-  { addresses, clock, peerHeaders, tlsOptions }: PeerNetwork & PeerHttpRequestContext,
-) {
+export function buildClusterOptions(settings: NodeSettings, network: PeerNetwork & PeerHttpRequestContext) {
+  const { addresses, peerHeaders } = network;
   const { join, leaderChoice, peers, readLease, secret } = settings;
   return {
     leaderChoice,
@@ -28,8 +26,8 @@ export function buildClusterOptions(
     // A node that joins a cluster founds no group, and has learned from that cluster which nodes there are.
     mayFound: join === undefined,
     peers: (join === undefined ? peers : addresses.peers()).map(({ name }) => name),
-    fetchLeader: (url) => fetchLeaderKnownToPeer(url, peerHeaders(clusterStatusRequest), { clock, tlsOptions }),
-    fetchMembership: (url) => fetchCommittedMembership(url, peerHeaders(clusterStatusRequest), { clock, tlsOptions }),
+    fetchLeader: (url) => fetchLeaderKnownToPeer(url, peerHeaders(clusterStatusRequest), network),
+    fetchMembership: (url) => fetchCommittedMembership(url, peerHeaders(clusterStatusRequest), network),
     placeOwners: ({ identity, n, nodes }) =>
       computeReplicaPlacement({ database: identity, nodes, n }, sha256Digest128).owners,
     peerHeaders: (request) => ({ ...peerHeaders(request), [onBehalfOfHeader]: request.onBehalfOf }),
