@@ -2,6 +2,7 @@
 
 import { gzip } from 'node:zlib';
 import { type FailedWriteOutcome, failure, TercetError } from '../../errors/errors.ts';
+import { withCachePolicy } from '../../runtime/cache-control.ts';
 import { contentDigestOf, wantedContentDigest } from '../../runtime/content-digest.ts';
 import { corsResponseHeaders } from './cors.ts';
 import { matchesEntityTag } from './entity-tag.ts';
@@ -39,7 +40,8 @@ export function writeResponseHead(exchange: HttpExchange, status: number, header
   countResponseStatus(exchange.shared.counters, finalStatus);
   recordRequestLatency(exchange.shared.counters, (exchange.services.clock.monotonic() - exchange.startedAtMs) / 1_000);
   const cors = corsResponseHeaders(exchange);
-  let all = cors === undefined ? headers : [...headers, ...cors];
+  let all = withCachePolicy(headers);
+  if (cors !== undefined) all = [...all, ...cors];
   if (exchange.renewedCookie !== undefined) all = [...all, 'Set-Cookie', exchange.renewedCookie];
   if (consistencyHeaders !== undefined) all = [...all, ...consistencyHeaders.headers()];
   if (position !== undefined) all = [...all, 'Tercet-Position', position()];
@@ -167,7 +169,7 @@ export function sendErrorResponse(
   // A client that was not told to continue will not send its body, so the start of its next request could not be found.
   if (exchange.expectsContinue && hasRequestBody(request) && !request.complete) exchange.closesConnection = true;
   if (error.limit !== undefined) incrementLimitRefusals(exchange.shared.counters, error.limit);
-  let all = isWrite ? [...headers, 'Tercet-Write', writeOutcome(error)] : headers;
+  let all = isWrite ? [...headers, 'Tercet-Write', writeOutcome(exchange, error)] : headers;
   if (error.subcode !== undefined) all = [...all, 'Tercet-Subcode', error.subcode];
   if (error.retryAfterSeconds !== undefined) all = [...all, 'Retry-After', String(error.retryAfterSeconds)];
   if (error.code === 'not_leader') all = [...all, leaderAddressHeader, leaderAddress(exchange)];
@@ -183,9 +185,17 @@ function leaderAddress(exchange: HttpExchange): string {
   return node.peers.find((peer) => peer.name === leader)?.url ?? '';
 }
 
-/** A defect may have happened after the write, so only errors from the table promise that the write did not happen. */
-function writeOutcome(error: TercetError): FailedWriteOutcome {
-  return error.code === 'internal_server_error' ? 'unknown' : error.writeOutcome;
+function writeOutcome(exchange: HttpExchange, error: TercetError): FailedWriteOutcome {
+  // A defect may have happened after the write, so only errors from the table promise that the write did not happen.
+  if (error.code === 'internal_server_error') return 'unknown';
+  if (!isRetriedWrite(exchange)) return error.writeOutcome;
+  // Nodes alter the documents of `_users`, and so do not recognise an earlier attempt there.
+  return error.coversEarlierAttempts && exchange.segments[0] !== '_users' ? 'did_not_happen' : 'unknown';
+}
+
+/** Whether the client says that an earlier attempt may have arrived. `Tercet-Write` then speaks of all attempts. */
+export function isRetriedWrite({ query }: HttpExchange): boolean {
+  return query.get('retry') === 'true';
 }
 
 /** The row for a failed item inside a larger answer. */
@@ -209,11 +219,14 @@ export function clientAcceptsGzip(exchange: HttpExchange): boolean {
   return accepted?.includes('gzip') === true && !/gzip\s*;\s*q=0(\.0*)?\s*(,|$)/.test(accepted);
 }
 
-/** Sends 304 if the client already has the version that `etag` (with its quotes) names. */
-export function sendIfNotModified(exchange: HttpExchange, etag: string): boolean {
+/**
+ * Sends 304 if the client already has the version that `etag` (with its quotes) names.
+ * @param cachePolicy that of the whole answer, because a browser replaces its stored headers by those of the 304
+ */
+export function sendIfNotModified(exchange: HttpExchange, etag: string, cachePolicy: FlatHeaderList): boolean {
   const known = exchange.header('if-none-match');
   if (known === undefined || !matchesEntityTag(known, etag)) return false;
-  sendEmptyResponse(exchange, 304, ['ETag', etag]);
+  sendEmptyResponse(exchange, 304, ['ETag', etag, ...cachePolicy]);
   return true;
 }
 
@@ -239,8 +252,7 @@ function finish(
 }
 
 function contentHeaders(contentType: string, length: number): string[] {
-  const size = String(length);
-  return ['Content-Type', contentType, 'Content-Length', size, 'Cache-Control', 'must-revalidate'];
+  return ['Content-Type', contentType, 'Content-Length', String(length)];
 }
 
 function latin1Of(bytes: Uint8Array): string {
