@@ -3,12 +3,14 @@
 import { failure } from '../errors/errors.ts';
 import type { MemberReleases } from './member-releases.ts';
 
+type KnownReleases = Pick<MemberReleases, 'refresh' | 'runsAtLeast'>;
+
 /**
  * Tells the queue of compactions whether logged databases may be swept. A leader before 0.5.0 lets a write name the content of any
  * replaced revision that it has, and a follower without that content has to fetch the whole database. That costs only time, so an
  * unknown release does not count.
  */
-export async function doAllPeersLogContents(releases: MemberReleases, peers: readonly string[]): Promise<boolean> {
+export async function doAllPeersLogContents(releases: KnownReleases, peers: readonly string[]): Promise<boolean> {
   await releases.refresh();
   return peers.every((peer) => releases.runsAtLeast(peer, '0.5.0') !== false);
 }
@@ -20,7 +22,7 @@ export async function doAllPeersLogContents(releases: MemberReleases, peers: rea
  * @throws TercetError `not_implemented`, `service_unavailable`
  */
 export async function requireNodesKnowFieldRules(
-  releases: MemberReleases,
+  releases: KnownReleases,
   nodes: readonly string[],
   hasPassedBefore: boolean,
 ): Promise<void> {

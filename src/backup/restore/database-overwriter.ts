@@ -77,6 +77,7 @@ export class DatabaseOverwriter {
   }
 
   async addLine(line: BackupLine): Promise<void> {
+    if (line.kind === 'local') return;
     const content = readBackupLineContent(line);
     const last = this.#batch.at(-1);
     if (content.kind === 'attachments') this.#metadata = content.metadata;
@@ -88,7 +89,7 @@ export class DatabaseOverwriter {
       if (leaf.isWinner) await this.#beginDocument(leaf.id);
       this.#batch.at(-1)!.leaves.push({ ...leaf, spool: new RestoreAttachmentSpool() });
     }
-    if (content.kind !== 'local') this.#batchBytes += line.text.length;
+    this.#batchBytes += line.text.length;
   }
 
   async end(): Promise<DatabaseRestoreResult> {
