@@ -74,7 +74,7 @@ async function isTargetOfPoints({ operands: [target = ''], values }: CliCommandC
   const flag = flags.find((name) => name !== 'verify') ?? flags[0];
   if (flag === undefined) return false;
   if (target !== '-' && target !== '' && found === undefined && values.has('every')) return true;
-  if (flags.length === 1 && flag === 'verify' && (found !== undefined || target === '-')) return false;
+  if (flags.length === 1 && flag === 'verify') return false;
   throw new OptionsError(
     `--${flag} needs a directory or s3://BUCKET/PREFIX, and "${target}" is neither. A new directory is written DIR/.`,
   );

@@ -56,6 +56,8 @@ test.each([
 test('--verify calls a sound file whole, and a file with a changed byte damaged', async () => {
   const file = join(directory, 'sound.backup');
   expect(await tercet(source, 'backup', file, '--verify')).toEqual({ code: 0, text: 'The backup is whole.\n' });
+  const absent = await tercet(source, 'backup', join(directory, 'absent.backup'), '--verify');
+  expect(absent).toEqual({ code: 2, text: expect.stringMatching(/Cannot read .*absent\.backup/) });
   const bytes = await readFile(file);
   bytes[bytes.length >> 1]! ^= 1;
   await writeFile(file, bytes);
