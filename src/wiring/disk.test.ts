@@ -10,12 +10,11 @@ test('a reader that is still at work when its node has stopped gets an operating
   onTestFinished(() => rm(dataDirectory, { recursive: true }));
   const node = await openNode({ dataDirectory, listen: '0' });
   const database = await node.databases.create('notes');
-  await database.edit([documentEdit('a', {}), documentEdit('b', {})]);
+  // The first document fills a chunk, so the second one is still on the disk.
+  await database.edit([documentEdit('a', { text: 'a'.repeat(1_000_000) }), documentEdit('b', {})]);
   const reader = database.snapshot(await database.holdCompaction()).documents[Symbol.asyncIterator]();
   await reader.next();
   await node.close();
-  // The second document came from the disk together with the first.
-  await reader.next();
   await expect(reader.next()).rejects.toMatchObject({ code: 'service_unavailable' });
 });
 
