@@ -143,6 +143,8 @@ export interface DocumentEdit extends ValidatableWrite {
    * A key from a client that may send the edit again. Equal edits with one key are done once; see edited-revision.ts.
    */
   readonly idempotencyKey?: string | undefined;
+  /** The key that the edits of a bulk request have in common; see retry-fence.ts. */
+  readonly requestKey?: string | undefined;
   /** The last edit of this document by the same client, if the key names one; see client/previous-writes.ts. */
   readonly follows?: RevisionId | undefined;
   /** Set by the database, which writes the edit again when its batch has left the state of its text to a thread. */

@@ -105,8 +105,24 @@ export function* attachCrdtPreparerToEdits(
   states: CrdtStatePreparer,
 ): Iterable<DocumentEdit> {
   // A spread that adds a field would give each copy a hidden class of its own, and make every reader of edits slow.
-  for (const { attachments, author, base, body, deleted, follows, id, idempotencyKey, passed, sides, user } of edits) {
-    const own = { id, base, deleted, body, attachments, user, idempotencyKey, follows, author, passed, sides, states };
+  for (const edit of edits) {
+    const { attachments, author, base, body, deleted, follows, id, idempotencyKey, passed, requestKey, sides, user } =
+      edit;
+    const own = {
+      id,
+      base,
+      deleted,
+      body,
+      attachments,
+      user,
+      idempotencyKey,
+      requestKey,
+      follows,
+      author,
+      passed,
+      sides,
+      states,
+    };
     yield own satisfies Record<keyof DocumentEdit, unknown>;
   }
 }

@@ -54,6 +54,7 @@ import {
   wouldRecogniseRepetition,
 } from './edited-revision.ts';
 import { isCoveredByPurge } from './purge-fence.ts';
+import { fencedWriteError, hasRetryFence } from './retry-fence.ts';
 import { deleteRemovedRevisionBodies, storeNewRevision, storeWinnerInDocumentHead } from './store-revision.ts';
 import { findRepeatedRecord } from './unchanged-edits.ts';
 import { retryAfterValidationOutcome } from './validation-pending.ts';
@@ -94,10 +95,14 @@ export function prepareDocumentEdit(
   const named = baseOf(head, edit);
   const isOvertaken = named === 'conflict' && edit.deleted && head !== undefined && edit.base !== undefined;
   const base = (isOvertaken && findLeafAutoMergedFromRevision(batch, head, edit.base, settings.digest)) || named;
-  if (base === 'conflict' || !hasSeenAllSides(head, edit)) {
-    const coversEarlierAttempts = wouldRecogniseRepetition(batch, head, edit, settings);
+  if (base === 'conflict') {
+    const isLasting = edit.base !== undefined || hasRetryFence(batch, edit);
+    const coversEarlierAttempts = isLasting && wouldRecogniseRepetition(batch, head, edit, settings);
     return failed(edit.id, failure('conflict', undefined, { coversEarlierAttempts }));
   }
+  if (!hasSeenAllSides(head, edit)) return failed(edit.id, failure('conflict'));
+  if (isFencedCreation(batch, head, edit))
+    return failed(edit.id, fencedWriteError(wouldRecogniseRepetition(batch, head, edit, settings)));
   const made = buildRevisionFromEdit(batch, head, { edit, base }, settings);
   return made.kind === 'failed' ? failed(edit.id, made.error) : { kind: 'valid', head, made };
 }
@@ -376,6 +381,12 @@ function baseOf(head: DocumentHead | undefined, edit: DocumentEdit): RevisionId 
   if (head === undefined) return edit.base === undefined ? undefined : 'conflict';
   if (edit.base === undefined) return head.deleted && !edit.deleted ? head.winner : 'conflict';
   return isLeafRevision(head.graph, edit.base) ? edit.base : 'conflict';
+}
+
+/** A document that has never existed has caused no refusal, so most creations need no further read. */
+function isFencedCreation(batch: WriteBatch, head: DocumentHead | undefined, edit: DocumentEdit): boolean {
+  if (edit.base !== undefined) return false;
+  return (head !== undefined || batch.purgeFencesOf(edit.id).length > 0) && hasRetryFence(batch, edit);
 }
 
 /** Whether the edit names all present sides of the conflict, so that its author knew what it resolves. */

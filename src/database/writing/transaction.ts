@@ -4,13 +4,14 @@
  */
 
 import { generationOf, type RevisionId } from '../../document/graph/revision.ts';
-import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
+import { findRevisionGraphNode, isLeafRevision } from '../../document/graph/revision-graph.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
 import { decideTransaction, type RetriedWriteStatus } from '../../replication/transaction.ts';
 import type { DocumentEdit } from '../model.ts';
 import type { DocumentHead } from '../storage/records.ts';
 import { applyDocumentEdits, type RevisionWriteSettings } from './apply-writes.ts';
 import { buildRevisionFromEdit, findIdempotentEditOutcome, wouldRecogniseRepetition } from './edited-revision.ts';
+import { fencedWriteError, hasRetryFence } from './retry-fence.ts';
 import { isRetryAfterValidation } from './validation-pending.ts';
 import type { WriteBatch } from './write-batch.ts';
 
@@ -37,13 +38,16 @@ export function tryTransactionInBatch(
   const traces = edits.map((edit) => retryStatusOf(batch, edit, settings));
   // All writes are one entry, so one that was certainly not made proves that none was made.
   const isNew = edits.some((edit) => wouldRecogniseRepetition(batch, batch.head(edit.id), edit, settings));
+  const isFenced = edits.length > 0 && hasRetryFence(batch, edits[0]!);
+  const coversEarlierAttempts = isNew && (isFenced || edits.some((edit) => hasReplacedBase(batch, edit)));
   const current = (id: string) => batch.liveWinner(id);
   const decision = decideTransaction({ reads, current, traces });
   switch (decision.kind) {
     case 'commit':
-      return applyAll(batch, edits, settings, isNew);
+      if (isFenced) return { kind: 'failed', error: fencedWriteError(coversEarlierAttempts) };
+      return applyAll(batch, edits, settings, coversEarlierAttempts);
     case 'conflict':
-      return conflictAt(decision.id, isNew);
+      return conflictAt(decision.id, coversEarlierAttempts);
     case 'unknown':
       return historyTooShort('whether the transaction was made');
     case 'repeated': {
@@ -61,15 +65,22 @@ function applyAll(
   batch: WriteBatch,
   edits: readonly DocumentEdit[],
   settings: RevisionWriteSettings,
-  isNew: boolean,
+  coversEarlierAttempts: boolean,
 ): TransactionOutcome {
   const revisions: RevisionId[] = [];
   for (const outcome of applyDocumentEdits(batch, edits, settings)) {
     if (outcome.kind === 'written') revisions.push(outcome.revision);
-    else if (outcome.error.code === 'conflict') return conflictAt(outcome.id, isNew);
+    else if (outcome.error.code === 'conflict') return conflictAt(outcome.id, coversEarlierAttempts);
     else if (!isRetryAfterValidation(outcome)) return outcome;
   }
   return revisions.length < edits.length ? { kind: 'validation_pending' } : { kind: 'written', revisions };
+}
+
+/** A deletion does not count, because it may be made over a later merge of its base. */
+function hasReplacedBase(batch: WriteBatch, { base, deleted, id }: DocumentEdit): boolean {
+  const graph = batch.head(id)?.graph;
+  if (deleted || base === undefined || graph === undefined) return false;
+  return findRevisionGraphNode(graph, base) !== undefined && !isLeafRevision(graph, base);
 }
 
 function retryStatusOf(batch: WriteBatch, edit: DocumentEdit, settings: RevisionWriteSettings): RetriedWriteStatus {

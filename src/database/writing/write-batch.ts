@@ -537,6 +537,12 @@ export class WriteBatch {
     return this.#purgeSequence === 0 ? noPurgeFences : readPurgeFences(this.purgeRecords, id);
   }
 
+  /** As of the last commit. */
+  hasLocalDocument(id: string): boolean {
+    const { keys, store } = this.#context;
+    return store.get(keys.ofText(databaseKeyKinds.local, id)) !== undefined;
+  }
+
   nextPurgeSequence(): number {
     this.#mutations += 1;
     this.#purgeSequence += 1;

@@ -276,13 +276,14 @@ export function buildDocumentEdit(
   { id, parsed }: IncomingDocument,
   base: RevisionId | undefined,
   attachments: readonly AttachmentEdit[],
-  index = 0,
+  row?: Pick<DocumentEdit, 'requestKey'> & { readonly index: number },
 ): DocumentEdit {
   const { body, deleted } = parsed;
   const contents = attachments.map(dropRevpos);
-  const idempotencyKey = idempotencyKeyOf(exchange, index);
+  const idempotencyKey = idempotencyKeyOf(exchange, row?.index);
+  const requestKey = row?.requestKey;
   const author = exchange.principal;
-  return { id, base, deleted, body, attachments: contents, user: author.name, idempotencyKey, author };
+  return { id, base, deleted, body, attachments: contents, user: author.name, idempotencyKey, requestKey, author };
 }
 
 /** The edit decides in which generation a new content was written, whatever `revpos` the client sends. */

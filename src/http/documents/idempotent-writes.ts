@@ -1,17 +1,23 @@
 /**
- * Makes the edits of the HTTP write handlers safe to retry at another node of a multi-leader database. The first
- * attempt may not have been replicated here yet. So a write with an idempotency key is a conflict only once this node
- * has fetched the revisions of the others. Under `fields`, all nodes that make one edit must also count it alike.
+ * Makes the edits of the HTTP write handlers safe to retry at any node. In a multi-leader database, the first attempt may
+ * not have been replicated here yet. So a write with an idempotency key is a conflict only once this node has fetched the
+ * revisions of the others. Under `fields`, all nodes that make one edit must also count it alike. In a single-leader database,
+ * the first attempt may still be on its way, and a fence stops it (database/writing/retry-fence.ts).
  */
 
-import { usesPullReplication } from '../../config/strategies.ts';
+import { usesLogReplication, usesPullReplication } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { DocumentEdit, EditOutcome } from '../../database/model.ts';
-import { parseRevision } from '../../document/graph/revision.ts';
-import { failure, type TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
+import { retryFenceIdOf } from '../../database/writing/retry-fence.ts';
+import type { MultiDocumentTransaction } from '../../database/writing/transaction.ts';
+import { parseRevision, type RevisionId } from '../../document/graph/revision.ts';
+import { failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
 import type { SessionConsistencyService } from '../../services/sessions.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { isRetriedWrite } from '../exchange/respond.ts';
 import { idempotencyKeyOfEdit } from '../request/idempotency.ts';
+
+type WriteEdits = (edits: readonly DocumentEdit[]) => Promise<EditOutcome[]>;
 
 /** Applications do not choose such a key by chance, as they might choose one that merely ends with a revision. */
 const followingKeyPattern = /^[0-9a-f]{32}\.follows\.(\d{1,16}-[0-9a-f]{32})$/;
@@ -25,23 +31,75 @@ export function writeEditsIdempotently(
   const isMadeByAll = exchange.writeOptions.coordinator === 'client' && database.leaderless && database.fieldRules();
   const keyed = isMadeByAll ? given.map((edit, index) => withCoordinatorKey(exchange, edit, index)) : given;
   const edits = withFollowedWrite(exchange, keyed);
-  const write = (some: readonly DocumentEdit[]) => database.edit(some, exchange.writeOptions);
+  const write: WriteEdits = (some) => database.edit(some, exchange.writeOptions);
   const sessions = sessionsForRetry(exchange, database);
-  if (sessions === undefined) return write(edits);
-  return write(edits).then(async (outcomes) => {
-    const refused = edits.filter((_, index) => isConflict(outcomes[index]!));
-    if (refused.length === 0) return outcomes;
-    try {
+  if (sessions !== undefined)
+    return writeWithSecondTry(edits, write, isConflict, async (refused) => {
       const unfetched = await sessions.fetchRevisionsOf(database, refused);
       const second = await write(refused);
       const open = second.find((outcome) => isConflict(outcome) && unfetched.has(outcome.id));
       if (open !== undefined) throw outcomeUnknownError(open.id);
-      let next = 0;
-      return outcomes.map((outcome) => (isConflict(outcome) ? second[next++]! : outcome));
-    } catch (cause) {
-      throw outcomes.some(({ kind }) => kind === 'written') ? toUnknownOutcomeError(cause) : cause;
-    }
+      return second;
+    });
+  if (!mayFenceRetry(exchange, database)) return write(edits);
+  const needsFence = (outcome: EditOutcome, { base }: DocumentEdit) =>
+    base === undefined && outcome.kind === 'failed' && isConflictOfOneAttempt(outcome.error);
+  return writeWithSecondTry(edits, write, needsFence, async (refused) => {
+    await storeRetryFence(exchange, database, refused[0]!);
+    return write(refused);
   });
+}
+
+/** @throws TercetError `conflict`, `write_outcome_unknown`, ... */
+export async function transactIdempotently(
+  exchange: HttpExchange,
+  database: Database,
+  transaction: MultiDocumentTransaction,
+): Promise<readonly RevisionId[]> {
+  try {
+    return await database.transact(transaction, exchange.writeOptions);
+  } catch (error) {
+    const [edit] = transaction.edits;
+    if (edit === undefined || !isConflictOfOneAttempt(error) || !mayFenceRetry(exchange, database)) throw error;
+    await storeRetryFence(exchange, database, edit);
+    return database.transact(transaction, exchange.writeOptions);
+  }
+}
+
+async function writeWithSecondTry(
+  edits: readonly DocumentEdit[],
+  write: WriteEdits,
+  needsSecondTry: (outcome: EditOutcome, edit: DocumentEdit) => boolean,
+  writeAgain: WriteEdits,
+): Promise<EditOutcome[]> {
+  const outcomes = await write(edits);
+  const isRefused = edits.map((edit, index) => needsSecondTry(outcomes[index]!, edit));
+  if (!isRefused.includes(true)) return outcomes;
+  try {
+    const second = await writeAgain(edits.filter((_, index) => isRefused[index]));
+    let next = 0;
+    return outcomes.map((outcome, index) => (isRefused[index] ? second[next++]! : outcome));
+  } catch (cause) {
+    throw outcomes.some(({ kind }) => kind === 'written') ? toUnknownOutcomeError(cause) : cause;
+  }
+}
+
+/** In `_users` the outcome of a refused retry stays unknown, and strangers may write there. */
+function mayFenceRetry(exchange: HttpExchange, { name }: Database): boolean {
+  if (!isRetriedWrite(exchange) || exchange.header('idempotency-key') === undefined) return false;
+  return name !== '_users' && usesLogReplication(exchange.services.databases.replication(name));
+}
+
+function isConflictOfOneAttempt(error: unknown): boolean {
+  return error instanceof TercetError && error.code === 'conflict' && !error.coversEarlierAttempts;
+}
+
+/** The earlier attempt may get in just before the fence, so the caller tries its write once more. */
+async function storeRetryFence(exchange: HttpExchange, database: Database, edit: DocumentEdit): Promise<void> {
+  const fence = { id: retryFenceIdOf(edit), named: undefined, body: Buffer.from('{}') };
+  const ack = { policy: 'semi-sync', followers: 'majority', onTimeout: 'fail' } as const;
+  await database.replaceLocal(fence, { ack, author: exchange.principal });
+  await database.ensureFullCommit();
 }
 
 /**

@@ -254,10 +254,12 @@ async function edit(
   prepared: readonly PreparedRow[],
 ): Promise<RowResult[]> {
   const edits: DocumentEdit[] = [];
+  let requestKey: string | undefined;
   for (const [index, row] of prepared.entries()) {
     if (row.kind !== 'ready') continue;
     const { attachments, incoming } = row;
-    edits.push(buildDocumentEdit(exchange, incoming, incoming.parsed.revision, attachments, index));
+    requestKey ??= idempotencyKeyOf(exchange);
+    edits.push(buildDocumentEdit(exchange, incoming, incoming.parsed.revision, attachments, { index, requestKey }));
     const pause = yieldIfTimeSliceOver(exchange.tenant);
     if (pause !== undefined) await pause;
   }

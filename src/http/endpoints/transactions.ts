@@ -18,6 +18,7 @@ import {
   parseRevisionParameter,
   refuseLoneSurrogates,
 } from '../documents/document-input.ts';
+import { transactIdempotently } from '../documents/idempotent-writes.ts';
 import { canonicalizeLargeDocument } from '../documents/large-documents.ts';
 import { checkTransactionRevisionCount } from '../documents/touched-revisions.ts';
 import { storeAttachmentsOfEdit } from '../documents/undone-deletions.ts';
@@ -40,7 +41,7 @@ export async function handleTransaction(exchange: HttpExchange, database: Databa
     const transaction = await transactionOf(exchange, database, requireJsonObject(value));
     const ids = transaction.edits.map(({ id }) => id);
     await checkTransactionRevisionCount(exchange, database, ids);
-    const revisions = await database.transact(transaction, exchange.writeOptions);
+    const revisions = await transactIdempotently(exchange, database, transaction);
     const rows = ids.map((id, index) => ({ ok: true, id, rev: revisions[index] }));
     sendJsonResponse(exchange, 201, rows);
   });

@@ -132,10 +132,13 @@ export class RaftDatabaseWritePath implements DatabaseWritePath {
   }
 
   edit(edits: readonly DocumentEdit[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
-    const { forward, log } = this.#context;
+    const { ack, database, forward, log } = this.#context;
     if (options.onBehalfOf !== undefined && !log.isLeading) return forward(edits, options);
     const logging = this.#logSweptContents(edits, options);
-    return logging === undefined ? this.#edit(edits, options) : logging.then(() => this.#edit(edits, options));
+    const editing = logging === undefined ? this.#edit(edits, options) : logging.then(() => this.#edit(edits, options));
+    // A deposed leader may bring an earlier attempt back, and under `fields` that attempt then counts (late-revision.ts).
+    const mayAttemptReturn = mayAckBeforeCommit(ack(), options) && database.fieldRules() !== undefined;
+    return mayAttemptReturn ? editing.then((outcomes) => outcomes.map(asOutcomeOfOneAttempt)) : editing;
   }
 
   #edit(edits: readonly DocumentEdit[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
@@ -624,4 +627,9 @@ export class RaftDatabaseWritePath implements DatabaseWritePath {
   #settings() {
     return this.#context.database.applySettings();
   }
+}
+
+function asOutcomeOfOneAttempt(outcome: EditOutcome): EditOutcome {
+  if (outcome.kind !== 'failed' || !outcome.error.coversEarlierAttempts) return outcome;
+  return { ...outcome, error: failure('conflict', outcome.error.reason) };
 }
