@@ -266,7 +266,7 @@ export class DatabaseClient<Body extends object> {
   /**
    * Stores all writes of `work` or none, in a single-leader database. When a document that `work` read has changed, `work` runs
    * again. With an `idempotencyKey`, a repeated call writes nothing and gives the first result, as JSON keeps it.
-   * @throws RequestError 422 when a transaction on other documents has used the key
+   * @throws RequestError 422 when another function has used the key on other documents
    * @example
    * await shop.transact(async (tx) => {
    *   const lamp = await tx.get('lamp');

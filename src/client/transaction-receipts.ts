@@ -22,6 +22,7 @@ export interface KeyedCall extends DatabaseNameAndCallExecutor {
   readonly idempotencyKey?: string | undefined;
   /** The document of an `update`. Undefined for `transact`. */
   readonly updatedId?: string | undefined;
+  readonly work: (transaction: never) => unknown;
   readonly left: () => CallOptionsWithDeadline;
 }
 
@@ -29,10 +30,12 @@ export interface TransactionReceipt<Result> {
   readonly _id: string;
   readonly _deleted: true;
   readonly result?: Result;
-  /** `transact`, or the digest of the id that `update` got. Clients up to 0.5.0 write neither this field nor `documents`. */
+  /** `transact`, or the digest of the id that `update` got. Clients up to 0.5.0 write neither this field nor those below. */
   readonly call?: string;
   /** For `transact`: digests of the first ids that its function read or replaced. */
   readonly documents?: readonly string[];
+  /** Beside `documents`: the digest of the function's source text. */
+  readonly code?: string;
 }
 
 export type ReceiptLookup<Result> =
@@ -65,18 +68,26 @@ export function buildReceipt<Result>(
   _id: string,
   { namedIds, result }: { readonly namedIds: readonly string[]; readonly result: Result },
 ): TransactionReceipt<Result> {
-  const documents = keyed.updatedId === undefined ? namedIds.slice(0, namedDocumentsMax).map(digestOfId) : [];
-  return { _id, _deleted: true, result, call: callOf(keyed), ...(documents.length > 0 && { documents }) };
+  const documents = keyed.updatedId === undefined ? namedIds.slice(0, namedDocumentsMax).map(digestOf) : [];
+  const fingerprint = documents.length > 0 && { documents, code: digestOf(String(keyed.work)) };
+  return { _id, _deleted: true, result, call: callOf(keyed), ...fingerprint };
 }
 
 /**
- * Refuses a transaction that has no document in common with that of the receipt. It is not stored, because it might be a repeat
- * that chooses its documents by the date, or by a query. For the same reason its outcome is unknown. @throws RequestError 422
+ * Other documents alone do not show another transaction, because a repeat may choose its documents by the date, or by a query. Nor does
+ * other code alone, because a repeat may follow a deployment. With both, the call is refused. It is not stored and its outcome is
+ * unknown, because even then it must not count twice. @throws RequestError 422
  */
-export function requireSameTransaction({ documents }: TransactionReceipt<unknown>, namedIds: readonly string[]): void {
-  if (!documents || namedIds.length === 0 || namedIds.some((id) => documents.includes(digestOfId(id)))) return;
+export function checkRepeatedTransaction(
+  { database, work }: KeyedCall,
+  { code, documents }: TransactionReceipt<unknown>,
+  namedIds: readonly string[],
+): void {
+  if (!documents || namedIds.length === 0 || namedIds.some((id) => documents.includes(digestOf(id)))) return;
   const reason = 'A transaction on other documents has used this idempotencyKey, so this call wrote nothing.';
-  throw new RequestError(422, 'idempotency_key_reused', reason, 'unknown');
+  if (code !== digestOf(String(work))) throw new RequestError(422, 'idempotency_key_reused', reason, 'unknown');
+  // An error has a stack, which shows the call. The key may be a secret.
+  console.warn(new Error(`Tercet, database "${database}": ${reason} Unless it is a repeat, give it a key of its own.`));
 }
 
 async function readReceipt<Result>({ calls, database, left }: KeyedCall, id: string) {
@@ -91,9 +102,9 @@ async function readReceipt<Result>({ calls, database, left }: KeyedCall, id: str
 }
 
 function callOf({ updatedId }: KeyedCall): string {
-  return updatedId === undefined ? 'transact' : digestOfId(updatedId);
+  return updatedId === undefined ? 'transact' : digestOf(updatedId);
 }
 
-function digestOfId(id: string): string {
-  return sha256Hex(new TextEncoder().encode(id)).slice(0, 24);
+function digestOf(text: string): string {
+  return sha256Hex(new TextEncoder().encode(text)).slice(0, 24);
 }

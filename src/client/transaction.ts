@@ -3,16 +3,16 @@
  * the leader stores the writes if the reads still hold. With a key of the program, it also writes a receipt (transaction-receipts.ts).
  */
 
-import { ConflictError, invalidCallError, rethrowAfterWrite } from './client-errors.ts';
+import { ConflictError, invalidCallError, NoAnswerError } from './client-errors.ts';
 import type { Doc, Transaction, WriteOptions, Written } from './client-types.ts';
 import { backOffAfterConflict, type DocumentWriteQueue } from './document-write-queue.ts';
 import { idAndRevisionOf } from './id-and-revision.ts';
 import { generateAscendingId } from './random-ids.ts';
 import {
   buildReceipt,
+  checkRepeatedTransaction,
   type KeyedCall,
   lookUpReceipt,
-  requireSameTransaction,
   type TransactionReceipt,
 } from './transaction-receipts.ts';
 import { documentUrlPath } from './url-paths.ts';
@@ -69,11 +69,8 @@ export async function runClientTransaction<Body, Result>(run: TransactionRun<Bod
 async function attempt<Body, Result>(run: TransactionRun<Body, Result>): Promise<Attempt<Result>> {
   const { ack, calls, database, left } = run;
   const lookup = await lookUpReceipt<Result>(run);
-  if (lookup?.kind === 'found') {
-    // Only `work` can tell which documents this call is about. Its writes are not sent.
-    const repeat = lookup.receipt.documents && (await awaitWithDeadline(runWork(run), left()).catch(rethrowAfterWrite));
-    return endAsRepeat(lookup.receipt, repeat?.namedIds);
-  }
+  if (lookup?.kind === 'found')
+    return endAsRepeat(run, lookup.receipt, lookup.receipt.documents && (await idsNamedByRepeat(run)));
   const { edits, namedIds, outcome, reads } = await awaitWithDeadline(runWork(run), left());
   const docs: Edit[] = edits.map((edit) => ({
     ...edit,
@@ -96,11 +93,26 @@ async function attempt<Body, Result>(run: TransactionRun<Body, Result>): Promise
   if (outcome.status === 'fulfilled') return { kind: 'ended', result: outcome.value, written };
   // An earlier call that was still on its way may have taken the last piece.
   const late = await lookUpReceipt<Result>(run);
-  return late?.kind === 'found' ? endAsRepeat(late.receipt, namedIds) : Promise.reject(outcome.reason);
+  return late?.kind === 'found' ? endAsRepeat(run, late.receipt, namedIds) : Promise.reject(outcome.reason);
 }
 
-function endAsRepeat<Result>(receipt: TransactionReceipt<Result>, namedIds: readonly string[] = []): Ended<Result> {
-  requireSameTransaction(receipt, namedIds);
+/** Only `work` can tell which documents a call is about. Its writes are not sent. */
+async function idsNamedByRepeat<Body, Result>(run: TransactionRun<Body, Result>): Promise<readonly string[]> {
+  try {
+    return (await awaitWithDeadline(runWork(run), run.left())).namedIds;
+  } catch (error) {
+    // A repeat may wait for something that the first call has used up.
+    if (error instanceof NoAnswerError) return [];
+    throw error;
+  }
+}
+
+function endAsRepeat<Result>(
+  keyed: KeyedCall,
+  receipt: TransactionReceipt<Result>,
+  namedIds: readonly string[] = [],
+): Ended<Result> {
+  checkRepeatedTransaction(keyed, receipt, namedIds);
   return { kind: 'ended', result: receipt.result as Result, written: [] };
 }
 

@@ -86,7 +86,7 @@ describe('a key of the program', () => {
     expect(await stock()).toEqual([5, 90]);
   });
 
-  it('refuses a transaction on other documents, also one that fails or only replaces', async () => {
+  it('refuses another function on other documents, also one that fails or only replaces', async () => {
     const { items, stock } = await shop();
     await items.transact((tx) => take(tx, 'a'), once);
     const other = (await items.get('b'))!;
@@ -101,6 +101,31 @@ describe('a key of the program', () => {
         error: 'idempotency_key_reused',
       });
     expect(await stock()).toEqual([90, 100]);
+  });
+
+  it('gives the first result to a repeat that chooses its documents by a query, and warns of it', async () => {
+    const { items, name, stock } = await shop();
+    const warn = vi.spyOn(console, 'warn').mockReturnValue();
+    onTestFinished(() => warn.mockRestore());
+    const takeFromFullShelf = async () => {
+      const [full] = await collect(items.find({ selector: { n: 100 } }));
+      return items.transact(async (tx) => `${full!._id} ${await take(tx, full!._id)}`, once);
+    };
+    expect([await takeFromFullShelf(), await takeFromFullShelf()]).toEqual(['a 90', 'a 90']);
+    expect(await items.transact((deployed) => take(deployed, 'a'), once)).toBe('a 90');
+    expect(await stock()).toEqual([90, 100]);
+    expect(warn.mock.calls.map(String)).toEqual([expect.stringMatching(`${name}.*wrote nothing`)]);
+  });
+
+  it('gives the first result to a repeat whose function outlasts the deadline', async () => {
+    const { items } = await shop();
+    await items.transact((tx) => take(tx, 'a'), once);
+    const waitForEver = () => {
+      vi.spyOn(performance, 'now').mockReturnValueOnce(Infinity);
+      return new Promise(() => {});
+    };
+    onTestFinished(() => void vi.restoreAllMocks());
+    expect(await items.transact(waitForEver, once)).toBe(90);
   });
 
   it('knows a repeat that goes on to other documents, or names its new ones otherwise', async () => {
