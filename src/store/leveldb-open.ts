@@ -62,6 +62,22 @@ export async function openLevelDb(storePath: string, tuning: LevelDbTuning): Pro
   return level;
 }
 
+/** The stored bytes of a key, with or without a checksum; undefined when the key has no value. */
+export interface StoredVersion {
+  readonly key: Uint8Array;
+  readonly stored: Uint8Array | undefined;
+}
+
+/** One durable batch, for repairs right after an opening, when LevelDB has no readers yet. */
+export function writeStoredVersions(level: LevelDb, versions: readonly StoredVersion[]): Promise<void> {
+  const batch = level.batch();
+  for (const { key, stored } of versions) {
+    if (stored === undefined) batch.del(key);
+    else batch.put(key, stored);
+  }
+  return batch.write({ sync: true });
+}
+
 /** Whether another process has the database open. Changes nothing but LevelDB's LOG file. */
 export async function isLevelDbLocked(storePath: string): Promise<boolean> {
   const level = new ClassicLevel(storePath);

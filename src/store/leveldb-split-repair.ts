@@ -17,7 +17,7 @@ import { basename, join } from 'node:path';
 import { storeCommitRecordKey } from './commit-record.ts';
 import { undefinedIfFileMissing } from './data-directory.ts';
 import { currentLevelDbManifestPath } from './leveldb-manifest.ts';
-import { behindAllLevelDbKeys, type LevelDb } from './leveldb-open.ts';
+import { behindAllLevelDbKeys, type LevelDb, type StoredVersion, writeStoredVersions } from './leveldb-open.ts';
 import { compareStoreKeys } from './sorted-key-value-map.ts';
 
 const markerPrefix = 'UNSPLIT-';
@@ -43,22 +43,17 @@ export async function recordNoSplitKeys(directory: string): Promise<void> {
 export async function repairSplitKeys(level: LevelDb, splitKeys: readonly Uint8Array[]): Promise<void> {
   const [commitRecord, ...renewals] = await newestVersionsOf(level, [storeCommitRecordKey, ...splitKeys]);
   if (commitRecord?.stored === undefined) return;
-  await write(level, [commitRecord, ...renewals]);
+  await writeStoredVersions(level, [commitRecord, ...renewals]);
   await level.compactRange(storeCommitRecordKey, behindAllLevelDbKeys);
   // A compaction reports no error. After a failed one, LevelDB refuses this write.
-  await write(level, [commitRecord]);
-}
-
-interface Version {
-  readonly key: Uint8Array;
-  readonly stored: Uint8Array | undefined;
+  await writeStoredVersions(level, [commitRecord]);
 }
 
 /** An iterator merges all levels by sequence number, so it finds the newest version wherever that lies. */
-async function newestVersionsOf(level: LevelDb, keys: readonly Uint8Array[]): Promise<readonly Version[]> {
+async function newestVersionsOf(level: LevelDb, keys: readonly Uint8Array[]): Promise<readonly StoredVersion[]> {
   const iterator = level.iterator();
   try {
-    const versions: Version[] = [];
+    const versions: StoredVersion[] = [];
     for (const key of keys) {
       iterator.seek(key);
       const [found] = await iterator.nextv(1);
@@ -68,15 +63,6 @@ async function newestVersionsOf(level: LevelDb, keys: readonly Uint8Array[]): Pr
   } finally {
     await iterator.close();
   }
-}
-
-function write(level: LevelDb, versions: readonly Version[]): Promise<void> {
-  const batch = level.batch();
-  for (const { key, stored } of versions) {
-    if (stored === undefined) batch.del(key);
-    else batch.put(key, stored);
-  }
-  return batch.write({ sync: true });
 }
 
 async function currentMarkerName(directory: string): Promise<string> {

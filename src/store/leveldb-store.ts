@@ -81,6 +81,8 @@ import {
   levelDbOpeningError,
   levelDbTuning,
   openLevelDb,
+  type StoredVersion,
+  writeStoredVersions,
 } from './leveldb-open.ts';
 import type { LevelDbEntry } from './leveldb-pages.ts';
 import { flushLevelDbMemtable, rewriteLevelDbTables } from './leveldb-rewrite.ts';
@@ -264,7 +266,7 @@ class LevelDbBackedStore implements LevelDbStore {
   #view: View | undefined;
   #lastCommit: StoreCommitRecord;
   /** The values that an unanswered write replaced. They are restored if the log cannot be cut before it. */
-  #replaced: readonly Stored[] | undefined;
+  #replaced: readonly StoredVersion[] | undefined;
   /** Whether the next batch should also add checksums to values of format 1. */
   #isBackfillDue = false;
   /** Whether a batch that adds checksums is being written, so that the boundary may move at any moment. */
@@ -628,13 +630,8 @@ class LevelDbBackedStore implements LevelDbStore {
       throw new Error(`the store came back with commit ${found} instead of ${number}`);
     }
     const commit = { number: found + 1n, noChecksumFrom };
-    const batch = level.batch();
-    batch.put(storeCommitRecordKey, encodeStoreCommitRecord(commit));
-    for (const { key, stored } of this.#replaced) {
-      if (stored === undefined) batch.del(key);
-      else batch.put(key, stored);
-    }
-    await batch.write({ sync: true });
+    const commitRecord = { key: storeCommitRecordKey, stored: encodeStoreCommitRecord(commit) };
+    await writeStoredVersions(level, [commitRecord, ...this.#replaced]);
     this.#lastCommit = commit;
   }
 
@@ -811,12 +808,6 @@ async function putLong(batch: Batch, operation: StorePutOperation, boundary: Che
   const stored = await encodeLargeStoredValue(operation, boundary);
   batch.put(operation.key, stored);
   await nextTick();
-}
-
-/** The stored bytes of a key, with or without a checksum; undefined when the key had no value. */
-interface Stored {
-  readonly key: Uint8Array;
-  readonly stored: Uint8Array | undefined;
 }
 
 function noop(): void {}
