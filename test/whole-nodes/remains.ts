@@ -32,7 +32,7 @@ export function sortKeyOf(marker: string): Buffer {
 export async function findRemains(world: World, markers: readonly string[]): Promise<Remain[]> {
   const remains: Remain[] = [];
   for (const host of world.cluster.members) {
-    const [records, rows] = [await host.records(), await indexRecordsOf(world, host)];
+    const [records, rows] = [await host.records(), await indexRecordsOf(host)];
     for (const marker of markers) {
       const places = new Set(having(records, marker).map(({ key }) => placeOf(key)));
       if (having(rows, marker).length + having(rows, sortKeyOf(marker)).length > 0) places.add('index');
@@ -67,19 +67,17 @@ function placeOf(key: Uint8Array): string {
   return first === 'D' ? first + String.fromCharCode(key[5]!) : first;
 }
 
-/** Reads a copy, because the node has the files open. The clock stands still meanwhile. */
-async function indexRecordsOf({ time }: World, { indexDirectory }: Host): Promise<readonly StoreEntry[]> {
+/** Reads a copy, because the node has the files open. */
+async function indexRecordsOf({ indexDirectory }: Host): Promise<readonly StoreEntry[]> {
   if (!existsSync(indexDirectory)) return [];
-  const [copy, work] = [`${indexDirectory}-copy`, {}];
+  const copy = `${indexDirectory}-copy`;
   cpSync(indexDirectory, copy, { recursive: true });
-  time.hiddenWork.set(work, () => true);
   try {
     const level = await openIndexLevelDb(copy);
     const entries = await level.entries({ from: Buffer.alloc(0), to: behindAllLevelDbKeys });
     await level.close();
     return entries.map(([key, value]) => ({ key, value }));
   } finally {
-    time.hiddenWork.delete(work);
     rmSync(copy, { recursive: true });
   }
 }

@@ -39,7 +39,8 @@ export interface RunOptions {
 export async function runPlan(plan: Plan, { hasBucket, onLine, prelude }: RunOptions = {}): Promise<Outcome> {
   const time = new HeldTime();
   const directory = mkdtempSync(join(tmpdir(), 'tercet-whole-'));
-  const world = new World(time, plan.seed, layoutOf(plan.seed), directory);
+  const hasLevelDb = plan.steps.some(({ kind }) => steps.get(kind)!.needsLevelDb);
+  const world = new World(time, plan.seed, layoutOf(plan.seed), directory, { hasLevelDb });
   world.onLine = onLine;
   if (hasBucket ?? plan.steps.some(({ kind }) => steps.get(kind)!.needsBucket))
     world.cluster.options = { attachments: world.bucket.location };

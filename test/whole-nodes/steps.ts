@@ -11,6 +11,8 @@ export interface Step {
   readonly needsFields?: true;
   /** A run with this step starts its nodes with `--attachments`. */
   readonly needsBucket?: true;
+  /** A run with this step gives its nodes the real store. */
+  readonly needsLevelDb?: true;
   /** Runs beside other steps, so any request may fail. A fault ends with its step. */
   run(world: World, random: SeededRandom): Promise<void>;
 }

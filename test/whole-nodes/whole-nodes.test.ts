@@ -39,4 +39,15 @@ it('keeps the words that a live editor types into a rich text, through a switch'
   expect(lines.join('\n')).toMatch(/has typed .*\/rich-page/);
 });
 
+it.each([
+  ['single-leader', 1262],
+  ['multi-leader', 1843],
+  ['leaderless', 536],
+])('shows one moment in a slow backup of a %s database on the real store, and starts again', async (_, seed) => {
+  const plan = parsePlan(`${seed} read-slowly:1+0 compact:1+3000 restart:1+7000`);
+  const { broken, story } = await runPlan(plan);
+  expect(broken && failureText(plan, broken)).toBeUndefined();
+  expect(story.join('\n')).toContain('a slow backup has 8 notes, from before 24 edits');
+});
+
 it.each(Object.entries(findings))('does not show this fault: %s', (_, plan) => expectToHold(parsePlan(plan)));

@@ -70,7 +70,7 @@ export class World {
   #break: (error: BrokenPromise) => void = () => {};
   #tokens = 0;
 
-  constructor(time: HeldTime, seed: number, { regions }: Layout, directory: string) {
+  constructor(time: HeldTime, seed: number, { regions }: Layout, directory: string, { hasLevelDb = false } = {}) {
     const random = new SeededRandom(seed);
     this.time = time;
     this.directory = directory;
@@ -83,6 +83,7 @@ export class World {
     this.surroundings = {
       time,
       bucket: this.bucket,
+      hasLevelDb,
       directory,
       network: this.network,
       random: random.fork('machines'),

@@ -4,13 +4,17 @@
  */
 
 import crypto from 'node:crypto';
-import { syncBuiltinESMExports } from 'node:module';
+import { createRequire, syncBuiltinESMExports } from 'node:module';
 import timers from 'node:timers/promises';
 import threads, { type Worker } from 'node:worker_threads';
 import zlib from 'node:zlib';
 import type { SeededRandom } from '../../../simulation/random.ts';
 import { sleepOnClock } from '../../../src/runtime/sleep.ts';
 import type { HeldTime } from './held-time.ts';
+
+const levelDbBinding: Record<string, (...given: unknown[]) => unknown> = createRequire(import.meta.url)(
+  'classic-level/binding.js',
+);
 
 /** Gives each owner the members that follow it. @returns a function that takes that back */
 export function replaceProperties(...changes: readonly (readonly [owner: object, members: object])[]): () => void {
@@ -61,6 +65,7 @@ export function holdProcess(time: HeldTime, random: SeededRandom): () => void {
     [threads.Worker.prototype, watchedThreads(time, threads.Worker.prototype)],
     [zlib.Gzip.prototype, watchedZlib(time, zlib.Gzip.prototype)],
     [zlib.Gunzip.prototype, watchedZlib(time, zlib.Gunzip.prototype)],
+    [levelDbBinding, watchedLevelDb(time)],
   );
 }
 
@@ -137,4 +142,18 @@ function watchedZlib({ hiddenWork }: HeldTime, { _transform: transform }: zlib.G
       });
     },
   };
+}
+
+/** LevelDB works in a thread while one of its native functions owes a result. */
+function watchedLevelDb({ hiddenWork }: HeldTime) {
+  const watch = (result: unknown) => {
+    if (!(result instanceof Promise)) return result;
+    hiddenWork.set(result, () => true);
+    return result.finally(() => hiddenWork.delete(result));
+  };
+  const watched = Object.entries(levelDbBinding).map(([name, call]) => [
+    name,
+    (...given: unknown[]) => watch(call(...given)),
+  ]);
+  return Object.fromEntries(watched);
 }

@@ -5,11 +5,11 @@ import type { SeededRandom } from '../../../simulation/random.ts';
 import { bytesWrittenByOperations } from '../../../src/database/storage/storage-usage.ts';
 import { type NodeOptions, openNode, type TercetNode } from '../../../src/node.ts';
 import type { Logger } from '../../../src/runtime/logger.ts';
-import { createMemoryStore, type MemoryStore } from '../../../src/store/memory-store.ts';
-import type { StoreEntry } from '../../../src/store/store.ts';
+import type { KeyValueStore, StoreEntry } from '../../../src/store/store.ts';
 import { withNodePlatform } from '../../../src/wiring/host-machine.ts';
 import { clocksDifferMsMax } from '../model/documents.ts';
 import type { Bucket } from './bucket.ts';
+import { type Disk, LevelDbDisk, MemoryDisk } from './disks.ts';
 import type { HeldTime } from './held-time.ts';
 import type { Network } from './network.ts';
 
@@ -18,18 +18,17 @@ export interface Surroundings {
   readonly network: Network;
   readonly random: SeededRandom;
   readonly bucket: Bucket;
-  /** For the files of indexes. */
+  /** Whether nodes have the real store, and not the one in memory. */
+  readonly hasLevelDb: boolean;
+  /** For the files of indexes and stores. */
   readonly directory: string;
   readonly onLog: (host: string, level: keyof Logger, message: string, fields: object) => void;
 }
 
 interface Process {
   readonly node: Promise<TercetNode>;
-  readonly store: MemoryStore;
   readonly ending: AbortController;
 }
-
-const allKeys = { from: new Uint8Array(0), to: new Uint8Array(64).fill(255) };
 
 export class Host {
   readonly name: string;
@@ -40,13 +39,14 @@ export class Host {
   kills = 0;
   /** The bytes that nodes have read by key or committed here. Unlike processor time, they are the same in every run. */
   storeTrafficBytes = 0;
-  /** A write to the disk takes up to so much longer. */
+  /** A write to a disk in memory takes up to so much longer. */
   extraSyncMs = 0;
   readonly #surroundings: Surroundings;
   readonly #random: SeededRandom;
   readonly #skewMs: number;
   readonly #closing: Promise<void>[] = [];
-  #disk: { readonly identity: string; readonly store: MemoryStore };
+  #identity: string;
+  #disk: Disk;
   #indexLosses = 0;
   #process: Process | undefined;
   #serving: { readonly node: TercetNode; readonly ended: AbortSignal } | undefined;
@@ -58,6 +58,7 @@ export class Host {
     this.#surroundings = surroundings;
     this.#random = surroundings.random.fork(name);
     this.#skewMs = this.#random.between(-clocksDifferMsMax / 2, clocksDifferMsMax / 2);
+    this.#identity = this.#random.hex(16);
     this.#disk = this.#emptyDisk();
   }
 
@@ -72,15 +73,14 @@ export class Host {
   }
 
   /** Every key and value of the store, as of this moment. */
-  async records(): Promise<readonly StoreEntry[]> {
-    const chunks = this.#disk.store.scan(allKeys, { chunkBytes: Infinity });
-    return (await chunks[Symbol.asyncIterator]().next()).value ?? [];
+  records(): Promise<readonly StoreEntry[]> {
+    return this.#disk.records();
   }
 
   async start(options: Omit<NodeOptions, 'dataDirectory'>): Promise<void> {
     const { bucket, network, onLog, time } = this.#surroundings;
     const { name, region, url } = this;
-    const { identity, store } = this.#disk;
+    const [identity, disk] = [this.#identity, this.#disk];
     const ending = new AbortController();
     const ended = ending.signal;
     const logAt = (level: keyof Logger) => (fields: object, message: string) =>
@@ -92,7 +92,7 @@ export class Host {
       openLog: () => ({ info: logAt('info'), warn: logAt('warn'), error: logAt('error') }),
       openBucket: () => bucket.reachedFrom(name, ended),
       indexDirectory: this.indexDirectory,
-      openStore: async () => Object.assign(store, { identity }, this.#counting(store)),
+      openStore: () => disk.open().then((store) => Object.assign(store, { identity }, this.#counting(store))),
     };
     const node = openNode(
       withNodePlatform(machine, {
@@ -103,39 +103,39 @@ export class Host {
         ...(region && { region }),
       }),
     );
-    this.#process = { node, store, ending };
+    this.#process = { node, ending };
     try {
       this.#serving = { node: await node, ended };
     } catch (error) {
-      this.#disk = { identity, store: store.crash() };
+      await disk.release();
       throw error;
     }
   }
 
   /** As by SIGTERM. */
   async stop(): Promise<void> {
-    const { node, store } = this.#process!;
-    await (await node).close();
+    await (await this.#process!.node).close();
     this.#endProcess();
-    this.#disk = { ...this.#disk, store: store.crash() };
+    await this.#disk.release();
   }
 
   /** The disk keeps only what it had confirmed. */
   async kill(): Promise<void> {
     this.kills += 1;
     this.#indexLosses += 1;
-    const copy = this.#newStore();
-    // The scan shows this moment, and comes in one piece before the node closes its store.
+    const copy = this.#emptyDisk();
     const durable = this.records();
     this.#endProcess();
     const entries = await durable;
-    await copy.commit(entries.map((entry) => ({ kind: 'put', ...entry })));
-    this.#disk = { ...this.#disk, store: copy };
+    await (await copy.open()).commit(entries.map((entry) => ({ kind: 'put', ...entry })));
+    this.#disk = copy;
   }
 
   /** Only for a machine without a running node. */
   replaceDisk(): void {
     this.#indexLosses += 1;
+    this.#closing.push(this.#disk.release());
+    this.#identity = this.#random.hex(16);
     this.#disk = this.#emptyDisk();
   }
 
@@ -143,6 +143,7 @@ export class Host {
   async close(): Promise<void> {
     this.#endProcess();
     await Promise.all(this.#closing);
+    await this.#disk.release();
   }
 
   /** No function can end a node at once. So it is cut off from the network, and then closes unseen. */
@@ -160,7 +161,7 @@ export class Host {
     );
   }
 
-  #counting(store: MemoryStore): Pick<MemoryStore, 'commit' | 'get'> {
+  #counting(store: KeyValueStore): Pick<KeyValueStore, 'commit' | 'get'> {
     const [commit, get] = [store.commit.bind(store), store.get.bind(store)];
     return {
       commit: (operations, options) => {
@@ -175,14 +176,9 @@ export class Host {
     };
   }
 
-  #emptyDisk() {
-    return { identity: this.#random.hex(16), store: this.#newStore() };
-  }
-
-  #newStore(): MemoryStore {
-    return createMemoryStore({
-      clock: this.#surroundings.time,
-      sync: () => this.#surroundings.time.wait(this.#random.between(1, 5 + this.extraSyncMs)),
-    });
+  #emptyDisk(): Disk {
+    const { directory, hasLevelDb, time } = this.#surroundings;
+    if (hasLevelDb) return new LevelDbDisk(directory);
+    return new MemoryDisk({ clock: time, sync: () => time.wait(this.#random.between(1, 5 + this.extraSyncMs)) });
   }
 }

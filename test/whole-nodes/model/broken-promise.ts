@@ -21,6 +21,7 @@ export const laws = [
   'the audit log is true',
   'erased data is gone',
   'deleting makes room',
+  'a backup shows one moment',
   'a backup names its gaps',
   'a restored backup equals its source',
   'a point equals a full backup',
