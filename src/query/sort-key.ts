@@ -8,6 +8,7 @@
  * is a range. Fields of an object count in the order in which they were written.
  *
  * A view with `"collation": "raw"` has Erlang's order: numbers, false, null, true, objects, arrays, and texts by their bytes.
+ * In the key of a Mango index, the field `_id` sorts by UTF-16 code units, as selectors compare it.
  */
 
 import { collationKeyBytesMax, type TextCollationEncoder } from './text-collation.ts';
@@ -32,10 +33,13 @@ const numberView = new DataView(new ArrayBuffer(8));
 export class SortKeyEncoder {
   readonly #texts: Pick<TextCollationEncoder, 'write'>;
   readonly #kinds: typeof kinds | typeof rawKinds;
+  readonly #idPlace: number | undefined;
   #out: Buffer = Buffer.allocUnsafe(4_096);
   #at = 0;
 
-  constructor(order: TextCollationEncoder | 'raw') {
+  /** @param idPlace the position of a document's id in keys that are arrays */
+  constructor(order: TextCollationEncoder | 'raw', idPlace?: number) {
+    this.#idPlace = idPlace;
     this.#texts = order === 'raw' ? rawTexts : order;
     this.#kinds = order === 'raw' ? rawKinds : kinds;
   }
@@ -43,11 +47,11 @@ export class SortKeyEncoder {
   /** Returns a new buffer. The value must come from JSON.parse. */
   encode(value: unknown): Buffer {
     this.#at = 0;
-    this.#write(value);
+    this.#write(value, this.#idPlace);
     return Buffer.from(this.#out.subarray(0, this.#at));
   }
 
-  #write(value: unknown): void {
+  #write(value: unknown, idPlace?: number): void {
     switch (typeof value) {
       case 'boolean':
         this.#byte(value ? this.#kinds.true : this.#kinds.false);
@@ -63,7 +67,11 @@ export class SortKeyEncoder {
     if (value === null || value === undefined) this.#byte(this.#kinds.null);
     else if (Array.isArray(value)) {
       this.#byte(this.#kinds.array);
-      for (const item of value) this.#write(item);
+      for (let place = 0; place < value.length; place++) {
+        const item: unknown = value[place];
+        if (place === idPlace && typeof item === 'string') this.#id(item);
+        else this.#write(item);
+      }
       this.#byte(end);
     } else {
       this.#byte(this.#kinds.object);
@@ -92,6 +100,17 @@ export class SortKeyEncoder {
   #text(text: string): void {
     this.#reserve(collationKeyBytesMax(text));
     this.#at = this.#texts.write(this.#out, this.#at, text);
+  }
+
+  /** A low code unit takes one byte, and any other takes three higher ones. None of them is 0, which ends the text. */
+  #id(id: string): void {
+    this.#byte(this.#kinds.text);
+    for (let at = 0; at < id.length; at++) {
+      const unit = id.charCodeAt(at);
+      if (unit < 0x7f) this.#byte(unit + 1);
+      else for (const shift of [12, 6, 0]) this.#byte(0x80 | ((unit >> shift) & 0x3f));
+    }
+    this.#byte(end);
   }
 
   #byte(byte: number): void {

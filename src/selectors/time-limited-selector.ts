@@ -155,8 +155,8 @@ export class TimeLimitedSelector {
 }
 
 /** A filter may be large, and the planner only asks whether there is one. */
-function outlineOf({ design, fields, filter, name }: MangoIndex): MangoIndex {
-  return { design, name, fields, filter: filter && {} };
+function outlineOf({ collatesIds = false, design, fields, filter, name }: MangoIndex): MangoIndex {
+  return { collatesIds, design, name, fields, filter: filter && {} };
 }
 
 interface Cost {

@@ -22,6 +22,8 @@ export type IndexDefinition =
       readonly fields: readonly string[];
       /** A selector. Documents that do not match have no row. */
       readonly filter: unknown;
+      /** The position of `_id` among the fields, if it sorts by code units. Left out: all fields are collated. */
+      readonly idPlace?: number;
     };
 
 /** An end of a range of rows. The id distinguishes rows with the same key. */

@@ -178,6 +178,18 @@ describe.each(['single-leader', 'multi-leader'] as const)('in a %s database', (s
   });
 });
 
+it('a live query places new rows as an index with the field `_id` does', async () => {
+  const { call, cards, connected, follow, line, seen } = await openBoard();
+  await cards.createIndex(['list', '_id']);
+  await cards.bulk([...'aB'].map((_id) => ({ _id, list: 'open' })));
+  const results = follow(seen.live({ selector: { list: 'open' }, sort: ['_id'] }, call));
+  await expect.poll(() => results.length, often).toBe(1);
+  await connected();
+  await cards.put({ _id: 'C', list: 'open' });
+  await expect.poll(() => results.length, often).toBe(2);
+  expect([results.map(idsOf), line.requests]).toEqual([['Ba', 'BCa'], []]);
+});
+
 it('a search field makes no other feed read again', async () => {
   const { call, cards, connected, follow, line, seen } = await openBoard();
   await cards.put({ _id: 'a', list: 'open' });

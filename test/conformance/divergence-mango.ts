@@ -30,6 +30,12 @@ export function mangoChecks({ newDatabase, request }: Tools): Readonly<Record<st
       });
       expect(json.docs).toEqual([{ _id: 'c' }, { _id: 'b' }, { _id: 'a' }]);
     },
+    'mango-id-order': async () => {
+      const path = await withDocuments();
+      await request('PUT', `${path}/Z`, selector);
+      await request('POST', `${path}/_index`, { index: { fields: ['kind', '_id'] } });
+      expect((await find(path, { selector, sort: ['kind', '_id'] })).json.docs[0]._id).toBe('Z');
+    },
     'mango-bookmarks': async () => {
       const path = await withDocuments();
       await request('POST', `${path}/_index`, { index: { fields: ['kind'] }, ddoc: 'kinds', name: 'i' });

@@ -37,6 +37,7 @@ export interface FakeGroup {
   refusal: TercetError | undefined;
   status: Partial<RaftGroupStatus>;
   isWitness: boolean;
+  releases?: Readonly<Record<string, string>>;
   /** True says so only: there is nobody to take an edit to. */
   forwardsEdits: boolean;
   readonly requestedAcks: (RequestedAckSettings | undefined)[];
@@ -187,7 +188,7 @@ function fakeCluster({ name, group, databases, listeners, time }: Fake): Cluster
       if (index > group.applied.index) throw failure('service_unavailable', 'Not there yet.');
     },
     isInCatalog: (database) => databases.replication(database).reference !== undefined,
-    releaseOf: () => undefined,
+    releaseOf: (node) => group.releases?.[node],
     requireFieldRuleSupport: async () => {},
     createDatabase: async (database, choice) => {
       await databases.create(database, {

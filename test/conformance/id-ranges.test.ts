@@ -4,13 +4,14 @@
  */
 
 import fc from 'fast-check';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import { compileSelector } from '../../src/query/selector.ts';
 import { collect } from '../client/scene.ts';
+import { type FakeNode, startFakeNode } from './fake-cluster.ts';
 import { startTestApp, type TestApp } from './http-app.ts';
 
-const characters = [...'aB\u0000\ud7ff\ue000\uff01\ufffd\uffff\u{10000}🍵\u{10ffff}'];
+const characters = [...'aBé\u0000\ud7ff\ue000\uff01\ufffd\uffff\u{10000}🍵\u{10ffff}'];
 const longer = (starts: readonly string[]) => starts.flatMap((start) => characters.map((each) => start + each));
 const ids = [...characters, ...longer(characters), ...longer(longer(['a', '\uffff', '🍵']))].sort();
 const documents = ids.map((_id, at) => ({ _id, a: at % 3, b: at % 4, c: 0 }));
@@ -88,15 +89,6 @@ test.each([false, true])('a union of indexes has the order of a scan, with desce
   expect(await findAllPages(request)).toEqual(scan(request.selector, isDescending));
 });
 
-test('an index with the field `_id` finds the documents of a scan, in the order of its collation', async () => {
-  await app.request('POST', '/db/_index', { index: { fields: ['c', '_id'] }, ddoc: 'ids' });
-  const property = fc.asyncProperty(selector, async (byId) => {
-    const request = { selector: { c: 0, ...byId }, use_index: 'ids', allow_fallback: false, limit: 200 };
-    expect((await findAllPages(request)).toSorted()).toEqual(scan(byId));
-  });
-  await fc.assert(property, { numRuns: 30, endOnFailure: true });
-});
-
 test('a client that asks for the ids above its last one gets each id once', async () => {
   const seen: string[] = [];
   for (let pages = 0; pages <= ids.length / 25; pages++) {
@@ -104,6 +96,75 @@ test('a client that asks for the ids above its last one gets each id once', asyn
     seen.push(...found);
   }
   expect(seen).toEqual(ids);
+});
+
+describe.each([[['_id']], [['c', '_id']], [['c', '_id', 'a']]])('through the index %j', (fields) => {
+  const ddoc = `by${fields.length}`;
+  const through = (byId: object, isDescending = false) => ({
+    selector: { c: 0, a: { $gte: 0 }, ...byId },
+    sort: sortOf(isDescending),
+    use_index: ddoc,
+    allow_fallback: false,
+  });
+  beforeAll(async () => void (await app.request('POST', '/db/_index', { index: { fields }, ddoc })));
+
+  test('the pages of a query are those of a scan', async () => {
+    const property = fc.asyncProperty(query, async ({ isDescending, limit, selector, skip }) => {
+      const found = await findAllPages({ ...through(selector, isDescending), limit, skip });
+      expect(found).toEqual(scan(selector, isDescending).slice(skip));
+    });
+    await fc.assert(property, { numRuns: 15, endOnFailure: true });
+  });
+
+  test.each(['$gt', '$lt'])('paging by %s gives each id once, and reads only the page', async (operator) => {
+    const seen: string[] = [];
+    for (let pages = 0; pages <= ids.length / 50; pages++) {
+      const request = through(pages === 0 ? {} : { _id: { [operator]: seen.at(-1) } }, operator === '$lt');
+      const { json } = await app.request('POST', '/db/_find', { ...request, limit: 50, execution_stats: true });
+      seen.push(...json.docs.map(({ _id }: { _id: string }) => _id));
+      expect(json.execution_stats.total_keys_examined).toBeLessThanOrEqual(51);
+    }
+    expect(seen).toEqual(scan({}, operator === '$lt'));
+  });
+});
+
+describe('an index with the field `_id` collates it', () => {
+  let node: FakeNode;
+  const request = { selector: { _id: { $gt: 'A', $lt: 'b' } }, sort: ['_id'], limit: 1 };
+  const find = async (bookmark?: string) =>
+    (await node.app.request('POST', '/db/_find', { ...request, bookmark })).json;
+  async function idsAfter(start?: string): Promise<string> {
+    const { bookmark, docs } = await find(start);
+    return docs.length === 0 ? '' : docs[0]._id + (await idsAfter(bookmark));
+  }
+  const earlierBookmark = Buffer.from('["a","_design/d","i",["a"]]').toString('base64url');
+  beforeAll(async () => {
+    node = await startFakeNode('n1', { hasIndexes: true });
+    await node.app.request('PUT', '/db?strategy=single-leader');
+    await node.app.request('POST', '/db/_bulk_docs', { docs: [...'aBcDE'].map((_id) => ({ _id })) });
+    await node.app.request('POST', '/db/_index', { index: { fields: ['_id'] }, ddoc: 'd', name: 'i' });
+    return () => node.app.close();
+  });
+
+  test('when it is read as a view, which also builds it for `_find`', async () => {
+    const { json } = await node.app.request('GET', '/db/_design/d/_view/i?reduce=false&startkey=["a"]&endkey=["D"]');
+    expect(json.rows.map(({ id }: { id: string }) => id)).toEqual([...'aBcD']);
+    await node.app.request('POST', '/db/_view_cleanup', {});
+    const found = await node.app.request('POST', '/db/_find', { ...request, update: false });
+    expect(found.json.docs).toMatchObject([{ _id: 'B' }]);
+  });
+
+  test('for all pages after a bookmark of 0.5.0', async () => {
+    expect([await idsAfter(earlierBookmark), await idsAfter()]).toEqual(['BDE', 'BDEa']);
+  });
+
+  test('while a member runs 0.5.0', async () => {
+    node.group.status = { members: [{ name: 'n2' } as never] };
+    node.group.releases = { n2: '0.5.0' };
+    expect((await find()).bookmark).toBe(earlierBookmark);
+    node.group.releases = { n2: '0.6.0' };
+    expect(await idsAfter()).toBe('BDEa');
+  });
 });
 
 test('the pages of a query on a device are those of a scan', async () => {

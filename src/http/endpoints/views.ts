@@ -37,7 +37,7 @@ export async function handleQueryView(exchange: HttpExchange, database: Database
   const { segments } = exchange;
   const [, , design = '', , name, ...rest] = segments;
   if (name === undefined || (rest.length > 0 && rest.join('/') !== 'queries')) throw failure('not_found', 'missing');
-  const { definitions, views } = await loadDesignDocumentViews(database, design);
+  const { allDefinitions, views } = await loadDesignDocumentViews(database, design);
   const view = views.get(name);
   if (view === undefined) throw failure('not_found', 'missing_named_view');
   const isOne = rest.length === 0;
@@ -45,7 +45,7 @@ export async function handleQueryView(exchange: HttpExchange, database: Database
   const queries = isOne ? [await readQueryParameters(exchange, 'view')] : await readMultiQueryParameters(exchange);
   const prepared: PreparedResponse[] = [];
   try {
-    for (const query of queries) prepared.push(await prepare(exchange, database, definitions, view, query));
+    for (const query of queries) prepared.push(await prepare(exchange, database, allDefinitions, view, query));
     const stream = startStreamedResponse(exchange);
     if (stream === undefined) return;
     if (!isOne) stream.text('{"results":[\n');

@@ -11,29 +11,35 @@ export interface PaginationBookmark {
   readonly id: string;
   /** Its row, if an index was read. Undefined: documents were read by id. */
   readonly row?: { readonly design: string; readonly name: string; readonly key: readonly unknown[] };
+  /** Whether that index has the field `_id`, and sorts it by code units. */
+  readonly hasIdOrder?: boolean;
 }
 
-export function encodePaginationBookmark({ id, row }: PaginationBookmark): string {
+/** Follows the JSON of a bookmark with `hasIdOrder`. Releases before 0.6.0 ignore white space, and would refuse a fifth part. */
+const idOrderSuffix = ' ';
+
+export function encodePaginationBookmark({ hasIdOrder, id, row }: PaginationBookmark): string {
   const parts = row === undefined ? [id] : [id, row.design, row.name, row.key];
-  return Buffer.from(JSON.stringify(parts)).toString('base64url');
+  return Buffer.from(JSON.stringify(parts) + (hasIdOrder ? idOrderSuffix : '')).toString('base64url');
 }
 
 /** `nil` is the bookmark of a first page without results. @throws TercetError `invalid_bookmark` */
 export function decodePaginationBookmark(value: unknown): PaginationBookmark | undefined {
   if (value === null || value === '' || value === 'nil') return undefined;
-  const parts = typeof value === 'string' ? partsOf(value) : [];
+  const text = typeof value === 'string' ? Buffer.from(value, 'base64url').toString() : '';
+  const parts = partsOf(text);
   const [id, design, name, key] = parts;
   if (typeof id === 'string' && parts.length === 1) return { id };
   const isRow = typeof design === 'string' && typeof name === 'string' && Array.isArray(key);
   if (typeof id !== 'string' || !isRow || parts.length !== 4) {
     throw failure('invalid_bookmark', `Invalid bookmark value: ${formatValueForError(value)}`);
   }
-  return { id, row: { design, name, key } };
+  return { id, row: { design, name, key }, hasIdOrder: text.endsWith(idOrderSuffix) };
 }
 
 function partsOf(text: string): readonly unknown[] {
   try {
-    const parts: unknown = JSON.parse(Buffer.from(text, 'base64url').toString());
+    const parts: unknown = JSON.parse(text);
     return Array.isArray(parts) ? parts : [];
   } catch {
     // Any other value does not come from this node.

@@ -2,17 +2,20 @@
 
 import { failure, type TercetError } from '../../errors/errors.ts';
 import { type MangoIndex, type MangoIndexName, matchesIndexName, type QueryPlan } from '../../query/mango/planner.ts';
+import { isEarlierRelease } from '../../runtime/version.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
 import type { MangoFindRequest } from './find-request.ts';
 
 /** @throws TercetError `no_usable_index`, `invalid_index`, `invalid_bookmark` */
 export async function chooseQueryPlan(
+  exchange: HttpExchange,
   database: string,
   request: MangoFindRequest,
   indexes: readonly MangoIndex[],
 ): Promise<QueryPlan> {
   const { allowFallback, bookmark, selector, wanted } = request;
   if (bookmark !== undefined) return planForBookmark(request, indexes);
-  const plan = await selector.plan(wanted, indexes);
+  const plan = await selector.plan(wanted, inOrderOfAllMembers(exchange, indexes));
   if (plan === undefined) throw await missingSortIndexError(database, request);
   if (allowFallback || plan.kind === 'nothing') return plan;
   if (wanted.useIndex !== undefined && !planUsesNamedIndex(plan, wanted.useIndex)) {
@@ -23,6 +26,17 @@ export async function chooseQueryPlan(
     throw failure('invalid_index', 'You must specify an index with the `use_index` parameter.');
   }
   return plan;
+}
+
+/** The next page may come from another member, and one before 0.6.0 can continue only among collated ids. */
+function inOrderOfAllMembers(
+  { services: { cluster } }: HttpExchange,
+  indexes: readonly MangoIndex[],
+): readonly MangoIndex[] {
+  if (cluster === undefined || !indexes.some(({ fields }) => fields.includes('_id'))) return indexes;
+  const releases = cluster.status().members.map(({ name }) => cluster.releaseOf(name));
+  const collatesIds = releases.some((release) => release !== undefined && isEarlierRelease(release, '0.6.0'));
+  return indexes.map((index) => ({ ...index, collatesIds }));
 }
 
 /** A further page keeps the order of the previous one, even if another index would be chosen by now. */
@@ -39,7 +53,9 @@ async function planForBookmark(
   } else {
     const plan = await selector.plan(
       { ...wanted, useIndex: row },
-      indexes.filter((index) => matchesIndexName(index, row)),
+      indexes
+        .filter((index) => matchesIndexName(index, row))
+        .map((index) => ({ ...index, collatesIds: !bookmark?.hasIdOrder })),
     );
     if (plan?.kind === 'index' || plan?.kind === 'nothing') return plan;
   }

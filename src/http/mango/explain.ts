@@ -18,7 +18,7 @@ import {
 export async function handleMangoExplain(exchange: HttpExchange, database: Database): Promise<void> {
   const request = await readMangoFindRequest(exchange);
   const indexes = await loadMangoIndexesWithinLimit(exchange, database);
-  const plan = await planOrNone(database, request, indexes);
+  const plan = await planOrNone(exchange, database, request, indexes);
   const { wanted } = request;
   const { sort, useIndex } = wanted;
   const fields = request.fields ?? [];
@@ -62,12 +62,13 @@ export async function handleMangoExplain(exchange: HttpExchange, database: Datab
 
 /** A sort without an index is not an error here: the answer names the missing index. */
 async function planOrNone(
+  exchange: HttpExchange,
   database: Database,
   request: MangoFindRequest,
   indexes: readonly StoredMangoIndex[],
 ): Promise<QueryPlan | undefined> {
   try {
-    return await chooseQueryPlan(database.name, request, indexes);
+    return await chooseQueryPlan(exchange, database.name, request, indexes);
   } catch (error) {
     if (error instanceof TercetError && error.code === 'no_usable_index') return undefined;
     throw error;

@@ -28,7 +28,8 @@ const headerLengthMax = 1_000;
 export async function handleMangoFind(exchange: HttpExchange, database: Database): Promise<void> {
   const request = await readMangoFindRequest(exchange);
   const live = booleanQueryParameter(exchange.query, 'live') ? beginLiveQuery(database, request) : undefined;
-  const plan = await chooseQueryPlan(database.name, request, await loadMangoIndexesWithinLimit(exchange, database));
+  const indexes = await loadMangoIndexesWithinLimit(exchange, database);
+  const plan = await chooseQueryPlan(exchange, database.name, request, indexes);
   const missing = await suggestCreateMangoIndexRequests(database.name, request, plan);
   const stream = startStreamedResponse(exchange, { headers: missingHeaders(missing) });
   if (stream === undefined) return;

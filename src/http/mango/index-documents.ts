@@ -15,7 +15,7 @@ import { mangoIndexFieldOrderOf } from '../../document/index-field-order.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import type { MangoIndex } from '../../query/mango/planner.ts';
+import { idPlaceInIndex, type MangoIndex } from '../../query/mango/planner.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { TimeLimitedSelector } from '../../selectors/time-limited-selector.ts';
 import type { DesignDocumentIndexes, IndexDefinition } from '../../services/indexes.ts';
@@ -129,8 +129,9 @@ async function filterOf({ name }: Database, selector: unknown): Promise<JsonObje
 }
 
 /** The part of an index that decides its rows. */
-export function mangoIndexDefinitionOf({ fields, filter }: MangoIndex): IndexDefinition {
-  return { kind: 'fields', fields, filter };
+export function mangoIndexDefinitionOf(index: MangoIndex): IndexDefinition {
+  const idPlace = idPlaceInIndex(index);
+  return { kind: 'fields', fields: index.fields, filter: index.filter, ...(idPlace !== undefined && { idPlace }) };
 }
 
 /** An index that a request asks for, before it has a design document. */

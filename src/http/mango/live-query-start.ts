@@ -2,7 +2,7 @@
 
 import type { Database } from '../../database/database.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
-import type { QueryPlan } from '../../query/mango/planner.ts';
+import { idPlaceInIndex, type QueryPlan } from '../../query/mango/planner.ts';
 import type { LiveQueryStart, QueryOrder } from '../../sync/core/change-batches.ts';
 import type { MangoFindRequest } from './find-request.ts';
 
@@ -18,5 +18,9 @@ function orderOf(request: MangoFindRequest, plan: QueryPlan): QueryOrder | undef
   const index = plan.kind === 'index' ? plan.index : undefined;
   const isPlain = !bookmark && !conflicts && !fields && r === 1 && skip === 0 && update && !index?.filter;
   if (!isPlain || plan.kind === 'nothing') return undefined;
-  return { fields: index?.fields.map(parseFieldPath) ?? [], descending: wanted.descending };
+  const paths = index?.fields.map(parseFieldPath) ?? [];
+  // Clients collate the named fields, and then compare ids by code units. They cannot be told of a field behind the id.
+  const idPlace = index && idPlaceInIndex(index);
+  if (idPlace !== undefined && idPlace < paths.length - 1) return undefined;
+  return { fields: paths.slice(0, idPlace), descending: wanted.descending };
 }

@@ -10,7 +10,7 @@ import { compareCodeUnits } from '../../query/code-units.ts';
 import { documentFromIndexKey } from '../../query/mango/covering-index.ts';
 import type { FieldValueInterval, FieldValueIntervals } from '../../query/mango/intervals.ts';
 import type { IndexKeyRange } from '../../query/mango/key-ranges.ts';
-import type { IndexScan, MangoIndex, QueryPlan } from '../../query/mango/planner.ts';
+import { type IndexScan, idPlaceInIndex, type MangoIndex, type QueryPlan } from '../../query/mango/planner.ts';
 import type { IndexSnapshot } from '../../services/indexes.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import type { PaginationBookmark } from './bookmark.ts';
@@ -123,6 +123,7 @@ async function* scanIndex(execution: MangoQueryExecution, { index, ranges }: Ind
   const { counts, request } = execution;
   const { bookmark, wanted } = request;
   const { design, name } = index;
+  const hasIdOrder = idPlaceInIndex(index) !== undefined;
   const after = bookmark?.row && { key: bookmark.row.key, id: bookmark.id };
   const opened = await openIndex(execution, index);
   const first = Math.min(request.skip + request.limit, rowsAtOnceMax);
@@ -131,7 +132,7 @@ async function* scanIndex(execution: MangoQueryExecution, { index, ranges }: Ind
     counts.keys += 1;
     yield (await isSkipped(id, key))
       ? undefined
-      : await readCandidateById(execution, id, { id, row: { design, name, key } });
+      : await readCandidateById(execution, id, { id, row: { design, name, key }, hasIdOrder });
   }
 }
 

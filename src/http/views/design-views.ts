@@ -21,8 +21,10 @@ export interface MapReduceView {
 export interface DesignDocumentViews {
   readonly language: string;
   readonly views: ReadonlyMap<string, MapReduceView>;
-  /** In the order of the views. */
+  /** In the order of the views. For a Mango index it is the definition that `_find` reads. */
   readonly definitions: DesignDocumentIndexes;
+  /** Adds the collated copies of Mango indexes that have the field `_id`. */
+  readonly allDefinitions: DesignDocumentIndexes;
 }
 
 interface CachedDesign {
@@ -54,7 +56,7 @@ export async function listIndexDefinitionsInUse(database: Database): Promise<rea
   const range = { startKey: '_design/', endKey: '_design0', inclusiveEnd: false, includeDocuments: true };
   for await (const rows of database.allDocuments(range)) {
     for (const { document } of rows)
-      if (document !== undefined) found.push(...(await readViews(database, document)).definitions);
+      if (document !== undefined) found.push(...(await readViews(database, document)).allDefinitions);
   }
   return found;
 }
@@ -68,6 +70,7 @@ async function readViews(database: Database, { body, id }: DocumentRevision): Pr
   // A function can load the modules in `views.lib`. Other changes of the design document leave the index valid.
   const library = 'lib' in written ? { views: { lib: written.lib } } : {};
   const views = new Map<string, MapReduceView>();
+  const inIdOrder = new Map<string, IndexDefinition>();
   for (const name of Object.keys(written)) {
     const view = objectIn(written, name);
     const reduce = typeof view.reduce === 'string' ? { source: view.reduce, library } : undefined;
@@ -75,14 +78,18 @@ async function readViews(database: Database, { body, id }: DocumentRevision): Pr
       language === mangoDesignDocumentLanguage
         ? await parseMangoIndexFromView(database, { design: id, name }, view)
         : undefined;
-    if (index !== undefined) views.set(name, { definition: mangoIndexDefinitionOf(index), reduce });
-    else if (name !== 'lib' && typeof view.map === 'string')
+    if (index !== undefined) {
+      views.set(name, { definition: mangoIndexDefinitionOf({ ...index, collatesIds: true }), reduce });
+      if (index.fields.includes('_id')) inIdOrder.set(name, mangoIndexDefinitionOf(index));
+    } else if (name !== 'lib' && typeof view.map === 'string')
       views.set(name, {
         definition: { kind: 'map', source: view.map, library, ...optionsOf({ design, view }) },
         reduce,
       });
   }
-  return { language, views, definitions: [...views.values()].map(({ definition }) => definition) };
+  const definitions = [...views].map(([name, { definition }]) => inIdOrder.get(name) ?? definition);
+  const allDefinitions = [...views.values()].map(({ definition }) => definition).concat([...inIdOrder.values()]);
+  return { language, views, definitions, allDefinitions };
 }
 
 function optionsOf({ design, view }: { readonly design: JsonObject; readonly view: JsonObject }) {

@@ -56,7 +56,8 @@ export class IndexThreadDispatcher {
   readonly #limits: SandboxLimits;
   readonly #catalog: StoredIndexList;
   readonly #sizes: IndexSizeTracker;
-  readonly #sortKeys = new SortKeyEncoder(new TextCollationEncoder(loadCollationTable()));
+  readonly #collation = new TextCollationEncoder(loadCollationTable());
+  readonly #sortKeys = new SortKeyEncoder(this.#collation);
   readonly #opened = new Map<number, OpenedIndex>();
   readonly #pages = new IndexQueryPager();
   readonly #cache = new IndexRowCache();
@@ -167,10 +168,14 @@ export class IndexThreadDispatcher {
       definition.kind === 'fields'
         ? createMangoIndexMapper(definition)
         : createViewMapper(() => this.#compile(definition));
-    const isRaw = definition.kind === 'map' && definition.collation === 'raw';
-    const sortKeys = isRaw ? new SortKeyEncoder('raw') : this.#sortKeys;
+    const sortKeys = this.#sortKeysOf(definition);
     const rows = await IndexRowStore.open<StoredIndexHeader>(this.#level, number, sortKeys, this.#cache);
     return { rows, mapper, reducers: new Map() };
+  }
+
+  #sortKeysOf(definition: IndexDefinition): SortKeyEncoder {
+    if (definition.kind === 'map') return definition.collation === 'raw' ? new SortKeyEncoder('raw') : this.#sortKeys;
+    return definition.idPlace === undefined ? this.#sortKeys : new SortKeyEncoder(this.#collation, definition.idPlace);
   }
 
   /** Closes the least recently used indexes, as each takes memory of the engine. Indexes that a query is reading stay open. */

@@ -91,7 +91,7 @@ function operatorIntervals(
     case '$gte':
     case '$lt':
     case '$lte':
-      // An index sorts ids like all other strings, but operators compare them by code units.
+      // Operators compare ids by code units, so the matching ids are no range of an index that collates them.
       if (field === '_id' && order === 'collated') return everything;
       // In this comparison any other type comes before all ids.
       if (order === 'code_units' && typeof argument !== 'string') return operator.startsWith('$g') ? everything : [];

@@ -21,7 +21,8 @@ import {
   suggestIndexFieldsForQuery,
 } from './planner.ts';
 
-const sortKeys = new SortKeyEncoder(new TextCollationEncoder(loadCollationTable()));
+const collation = new TextCollationEncoder(loadCollationTable());
+const collatedKeys = new SortKeyEncoder(collation);
 
 type Document = JsonObject & { readonly _id: string };
 
@@ -34,7 +35,7 @@ function wanted(selector: JsonObject, more: Partial<QueryPlannerInput> = {}): Qu
 }
 
 /** Whether a key is in a range. A key that begins with an end of the range belongs to it. */
-function isWithin(key: readonly unknown[], { high, low }: IndexKeyRange): boolean {
+function isWithin(key: readonly unknown[], { high, low }: IndexKeyRange, sortKeys: SortKeyEncoder): boolean {
   const compare = (end: readonly unknown[]) => {
     const [own, ends] = [key.slice(0, end.length), end].map((each) => sortKeys.encode(each).subarray(0, -1));
     return Buffer.compare(own!, ends!);
@@ -43,11 +44,12 @@ function isWithin(key: readonly unknown[], { high, low }: IndexKeyRange): boolea
 }
 
 function idsOfScan({ index: { fields }, ranges }: IndexScan, documents: readonly Document[]): string[] {
+  const sortKeys = new SortKeyEncoder(collation, fields.indexOf('_id'));
   const rows = documents.flatMap((document) => {
     const key = fields.map((field) => valueAtFieldPath(document, parseFieldPath(field)));
     return key.includes(undefined) ? [] : [{ id: document._id, key }];
   });
-  return ranges.flatMap((range) => rows.filter(({ key }) => isWithin(key, range)).map(({ id }) => id));
+  return ranges.flatMap((range) => rows.filter(({ key }) => isWithin(key, range, sortKeys)).map(({ id }) => id));
 }
 
 function isAmong(id: string, intervals: FieldValueIntervals): boolean {
@@ -172,7 +174,7 @@ describe('a plan', () => {
       const prefix = `a${String.fromCharCode(code)}`;
       const { high, low } = selectorIntervalsForField({ a: { $beginsWith: prefix } }, 'a', 'collated')[0]!;
       const isRead = (text: string) =>
-        isWithin([text], { low: [low], high: [high] }) &&
+        isWithin([text], { low: [low], high: [high] }, collatedKeys) &&
         compareCollated(low, text) <= 0 &&
         compareCollated(text, high) <= 0;
       missed.push(...ends.flatMap((one) => ends.map((other) => prefix + one + other)).filter((text) => !isRead(text)));

@@ -36,6 +36,13 @@ export interface MangoIndex {
   readonly fields: readonly string[];
   /** A normal selector. Undefined: the index has all documents that have its fields. */
   readonly filter: JsonObject | undefined;
+  /** Reads the copy of the index that sorts `_id` like other texts, as views and releases before 0.6.0 do. */
+  readonly collatesIds?: boolean;
+}
+
+/** The position of the field that an index sorts by code units, as selectors compare ids. Undefined: all fields are collated. */
+export function idPlaceInIndex({ collatesIds, fields }: MangoIndex): number | undefined {
+  return collatesIds || !fields.includes('_id') ? undefined : fields.indexOf('_id');
 }
 
 /** Names an index, or all indexes of a design document. */
@@ -147,7 +154,10 @@ interface Candidate extends IndexScan {
 export function rankCandidateIndexes(selector: JsonObject, indexes: readonly MangoIndex[]): readonly Candidate[] {
   const indexable = indexableSelectorFields(selector);
   const candidates = indexes.map((index) => {
-    const intervals = index.fields.map((field) => selectorIntervalsForField(selector, field, 'collated'));
+    const idPlace = idPlaceInIndex(index);
+    const intervals = index.fields.map((field, at) =>
+      selectorIntervalsForField(selector, field, at === idPlace ? 'code_units' : 'collated'),
+    );
     const used = lengthWhile(index.fields, (field) => indexable.includes(field));
     return {
       index,
