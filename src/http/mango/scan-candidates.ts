@@ -9,7 +9,6 @@ import { failure } from '../../errors/errors.ts';
 import { compareCodeUnits } from '../../query/code-units.ts';
 import { documentFromIndexKey } from '../../query/mango/covering-index.ts';
 import type { FieldValueInterval, FieldValueIntervals } from '../../query/mango/intervals.ts';
-import type { IndexKeyRange } from '../../query/mango/key-ranges.ts';
 import { type IndexScan, idPlaceInIndex, type MangoIndex, type QueryPlan } from '../../query/mango/planner.ts';
 import type { IndexSnapshot } from '../../services/indexes.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
@@ -17,13 +16,10 @@ import type { PaginationBookmark } from './bookmark.ts';
 import type { MangoFindRequest } from './find-request.ts';
 import { cachedIndexDefinitionsOf, mangoIndexDefinitionOf } from './index-documents.ts';
 import { type IdScan, type StoredIdRange, scanIdsByCodeUnits } from './scan-ids.ts';
+import { indexRowsAtOnceMax, scanIndexRows } from './scan-index-rows.ts';
 
 /** Most ids that a union holds in memory. If there are more, all documents are read instead, which needs no such list. */
 const unionIdsMax = 100_000;
-/** Most rows that are read of an index at once. A page needs few, unless the selector is much narrower than the index. */
-const rowsAtOnceMax = 4_000;
-/** Ranges that are read at once: each is a request to another thread, and the requests need not wait for each other. */
-const rangesAtOnce = 16;
 const allIds: FieldValueIntervals = [{ low: null, high: undefined }];
 
 export interface QueryCandidateDocument {
@@ -126,9 +122,9 @@ async function* scanIndex(execution: MangoQueryExecution, { index, ranges }: Ind
   const hasIdOrder = idPlaceInIndex(index) !== undefined;
   const after = bookmark?.row && { key: bookmark.row.key, id: bookmark.id };
   const opened = await openIndex(execution, index);
-  const first = Math.min(request.skip + request.limit, rowsAtOnceMax);
+  const first = Math.min(request.skip + request.limit, indexRowsAtOnceMax);
   const isSkipped = await skippedByKey(execution, index.fields);
-  for await (const { id, key } of rowsOf(opened, { ranges, descending: wanted.descending, after, first })) {
+  for await (const { id, key } of scanIndexRows(opened, { ranges, descending: wanted.descending, after, first })) {
     counts.keys += 1;
     yield (await isSkipped(id, key))
       ? undefined
@@ -154,7 +150,12 @@ async function* scanUnion(execution: MangoQueryExecution, scans: readonly IndexS
   const ids = new Set<string>();
   for (const { index, ranges } of scans) {
     const opened = await openIndex(execution, index);
-    for await (const { id } of rowsOf(opened, { ranges, descending: false, after: undefined, first: rowsAtOnceMax })) {
+    for await (const { id } of scanIndexRows(opened, {
+      ranges,
+      descending: false,
+      after: undefined,
+      first: indexRowsAtOnceMax,
+    })) {
       counts.keys += 1;
       ids.add(id);
       if (ids.size > unionIdsMax) {
@@ -182,57 +183,6 @@ function openIndex({ database, exchange, request }: MangoQueryExecution, index: 
     requester,
     design,
   });
-}
-
-interface Row {
-  readonly id: string;
-  readonly key: readonly unknown[];
-}
-
-interface RowScanOptions {
-  readonly ranges: readonly IndexKeyRange[];
-  readonly descending: boolean;
-  readonly after: Row | undefined;
-  /** Rows of a range that are read at first. If they are not enough, each further read asks for more. */
-  readonly first: number;
-}
-
-async function* rowsOf(
-  index: IndexSnapshot,
-  { after, descending, first, ranges }: RowScanOptions,
-): AsyncGenerator<Row> {
-  const waiting = descending ? ranges.toReversed() : [...ranges];
-  const begun: { readonly range: IndexKeyRange; readonly rows: Promise<readonly Row[]> }[] = [];
-  for (;;) {
-    for (const range of waiting.splice(0, rangesAtOnce - begun.length)) {
-      const rows = readRows(index, range, { after, descending, limit: first });
-      // The error reaches the caller when it awaits these rows. If it never does, the error does not matter.
-      rows.catch(() => undefined);
-      begun.push({ range, rows });
-    }
-    const next = begun.shift();
-    if (next === undefined) return;
-    let rows = await next.rows;
-    yield* rows;
-    for (let limit = first; rows.length === limit; ) {
-      limit = Math.min(limit * 4, rowsAtOnceMax);
-      rows = await readRows(index, next.range, { after: rows.at(-1), descending, limit });
-      yield* rows;
-    }
-  }
-}
-
-async function readRows(
-  index: IndexSnapshot,
-  { high, low }: IndexKeyRange,
-  part: { readonly after: Row | undefined; readonly descending: boolean; readonly limit: number },
-): Promise<readonly Row[]> {
-  const [start, end] = part.descending ? [high, low] : [low, high];
-  const bounds = { start: { key: start, isPrefix: true }, end: { key: end, isPrefix: true } };
-  const rows: Row[] = [];
-  for await (const texts of index.rows({ ...bounds, ...part, inclusiveEnd: true }))
-    for (const text of texts) rows.push(JSON.parse(text) as Row);
-  return rows;
 }
 
 // --- documents
