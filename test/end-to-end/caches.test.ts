@@ -171,10 +171,14 @@ describe('a browser', () => {
     expect(await get('ben', path)).toEqual([403, expect.stringContaining('forbidden')]);
   });
 
-  test('revalidates a document', async () => {
+  test('shows the present document, although a deleted database had one with the same revision', async () => {
     const get = await openPage();
-    const [, text] = await get('anna', '/hr/d');
-    expect(await get('anna', '/hr/d')).toEqual([304, text]);
+    for (const text of ['first', 'second']) {
+      await asAdmin('PUT /again');
+      await asAdmin('PUT /again/d?new_edits=false', { _rev: '1-a', text });
+      expect(await get('root', '/again/d')).toEqual([200, expect.stringContaining(text)]);
+      await asAdmin('DELETE /again');
+    }
   });
 
   test('does not show a user the hash that an admin has read', async () => {

@@ -27,7 +27,6 @@ import type { HttpExchange } from '../exchange/exchange.ts';
 import { sendBytesResponse, sendIfNotModified, sendJsonResponse } from '../exchange/respond.ts';
 import { StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';
 import { booleanQueryParameter, jsonQueryParameter, type QueryParameters } from '../input/query-parameters.ts';
-import { documentAccessHooksOf } from '../request/access-control.ts';
 import { fetchMissingRevisions } from '../request/roaming.ts';
 import type { DocumentOrAttachmentPath } from '../request/router.ts';
 import { handleExplainConflict } from './conflicts.ts';
@@ -76,11 +75,10 @@ function readAndSend(
 
 function sendDocument(exchange: HttpExchange, database: Database, document: DocumentRevision, isStable: boolean): void {
   const etag = `"${document.revision}"`;
-  // Hooks show one revision differently to each reader, and two people may use one browser.
-  const hasHooks = documentAccessHooksOf(exchange, database) !== undefined;
-  const cachePolicy = hasHooks ? cachePolicies.unstored : cachePolicies.revalidated;
-  if (isStable && sendIfNotModified(exchange, etag, cachePolicy)) return;
-  const headers = isStable ? ['ETag', etag, ...cachePolicy] : [];
+  // No browser may keep the answer, because a revision does not determine it: hooks show it differently to each reader, and
+  // after a purge or in a recreated database it may have other contents.
+  if (isStable && sendIfNotModified(exchange, etag, cachePolicies.unstored)) return;
+  const headers = isStable ? ['ETag', etag, ...cachePolicies.unstored] : [];
   if (document.body.length < largeBytes || exchange.method === 'HEAD') {
     sendBytesResponse(exchange, 200, documentType, renderDocumentForReader(exchange, database, document), headers);
     return;
