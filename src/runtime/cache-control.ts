@@ -13,7 +13,7 @@ export const cachePolicies = {
   unstored: [name, 'private, no-store'],
   /** A compressor gathers bytes until its block is full, which may take a quiet feed hours. */
   stream: [name, 'private, no-store, no-transform'],
-  /** A browser keeps the answer, and asks before each use. Equal entity tags must mean equal answers, for every user. */
+  /** A browser keeps the answer, and asks before each use. Equal validators must mean equal answers, for every user. */
   revalidated: [name, 'private, no-cache'],
   /** For files whose names contain a hash of their content. */
   privateAsset: [name, 'private, max-age=31536000, immutable'],

@@ -77,6 +77,20 @@ test.each([{ 'Cache-Control': 'must-revalidate' }, {}])(
   },
 );
 
+test('a new content type ends the 304 for a browser, and the digest stays the tag for programs', async () => {
+  const get = (headers: Record<string, string>) => witness.app.request('GET', '/db/typed/file', undefined, headers);
+  const { json } = await leader.app.request('PUT', '/db/typed/file', 'a,b', { 'content-type': 'text/plain' });
+  const { headers } = await get({ 'user-agent': 'Mozilla/5.0' });
+  const tag = `"${headers.get('content-md5')}"`;
+  const statusSince = async (time: string) => (await get({ 'if-none-match': tag, 'if-modified-since': time })).status;
+  expect([headers.get('etag'), await statusSince(headers.get('last-modified')!)]).toEqual([tag, 304]);
+  await leader.app.request('PUT', `/db/typed/file?rev=${json.rev}`, 'a,b', { 'content-type': 'text/csv' });
+  expect(await statusSince(headers.get('last-modified')!)).toBe(200);
+  for (const own of ['', new Date(0).toUTCString(), new Date().toUTCString()]) expect(await statusSince(own)).toBe(304);
+  const part = await get({ 'if-range': tag, range: 'bytes=1-' });
+  expect([part.status, part.headers.get('last-modified')]).toEqual([206, null]);
+});
+
 test('no cache stores a preflight, or the refusal of a malformed request', async () => {
   const preflight = { origin, 'access-control-request-method': 'PUT' };
   const { status, headers } = await leader.app.request('OPTIONS', '/db/small', undefined, preflight);

@@ -143,7 +143,7 @@ describe('a browser', () => {
   });
   afterAll(() => browser.close());
 
-  /** @returns a function that gives the status that the node sent, and the text that the page got */
+  /** @returns a function that gives the status that the node sent, and the text or the header that the page got */
   async function openPage() {
     let status: number | undefined;
     const noIcon: Middleware = ({ url }, response, next) => (url === '/favicon.ico' ? response.end() : next());
@@ -151,10 +151,14 @@ describe('a browser', () => {
     const page = await browser.newPage();
     onTestFinished(() => page.close());
     await page.goto(`${url}/_up`);
-    return async (name: string, path: string) => {
+    return async (name: string, path: string, header?: string) => {
       status = undefined;
-      const request = { path, headers: loginOf(name) };
-      const text = await page.evaluate(async ({ path, headers }) => (await fetch(path, { headers })).text(), request);
+      const request = { path, header, headers: loginOf(name) };
+      const text = await page.evaluate(async ({ path, header, headers }) => {
+        const response = await fetch(path, { headers });
+        const body = await response.text();
+        return header === undefined ? body : response.headers.get(header);
+      }, request);
       return [status, text];
     };
   }
@@ -169,6 +173,17 @@ describe('a browser', () => {
     await asAdmin('PUT /hr/raise', { _rev: rev, ...withFile('200 euros') });
     expect(await get('anna', path)).toEqual([200, '200 euros']);
     expect(await get('ben', path)).toEqual([403, expect.stringContaining('forbidden')]);
+  });
+
+  test('shows the present type of an attachment whose bytes are the same', async () => {
+    const get = await openPage();
+    let rev: string | undefined;
+    for (const type of ['text/plain', 'text/csv', 'text/plain']) {
+      const file = { content_type: type, data: btoa('a,b') };
+      ({ rev } = await asAdmin('PUT /hr/typed', { _rev: rev, _attachments: { file } }));
+      for (const status of [200, 304])
+        expect(await get('anna', '/hr/typed/file', 'content-type')).toEqual([status, type]);
+    }
   });
 
   test('shows the present document, although a deleted database had one with the same revision', async () => {

@@ -8,6 +8,7 @@ import { type AttachmentStub, checkDocumentId } from '../../document/document.ts
 import { failure } from '../../errors/errors.ts';
 import { cachePolicies } from '../../runtime/cache-control.ts';
 import { Md5AndLengthStream } from '../../runtime/gzip-content.ts';
+import { contentTypeValidatorHeader, hasCachedOtherContentType } from '../documents/content-type-validator.ts';
 import {
   buildDocumentEdit,
   buildImplicitIncomingDocument,
@@ -54,7 +55,8 @@ export async function handleGetAttachment(
 async function sendContent(exchange: HttpExchange, database: Database, attachment: AttachmentStub): Promise<void> {
   const digest = attachment.digest.replace(/^md5-/, '');
   const etag = `"${digest}"`;
-  if (sendIfNotModified(exchange, etag, cachePolicies.revalidated)) return;
+  const isRetyped = hasCachedOtherContentType(exchange, attachment.contentType);
+  if (!isRetyped && sendIfNotModified(exchange, etag, cachePolicies.revalidated)) return;
   database.blobs.requireContent(attachment.blob);
   // New content types are checked on arrival, but older data may have one that no header can carry.
   const contentType = isValidContentType(attachment.contentType) ? attachment.contentType : contentTypeDefault;
@@ -65,7 +67,7 @@ async function sendContent(exchange: HttpExchange, database: Database, attachmen
     // Users store arbitrary files as attachments: a browser must not run them with the node's own rights.
     'Content-Security-Policy': 'sandbox',
   }).flat();
-  headers.push(...cachePolicies.revalidated);
+  headers.push(...cachePolicies.revalidated, ...contentTypeValidatorHeader(exchange, attachment.contentType));
   const { length } = attachment;
   const condition = exchange.header('if-range');
   const range = condition === undefined || condition === etag ? exchange.header('range') : undefined;
