@@ -48,8 +48,8 @@ describe.each([
       [`GET /db/${id}/file`, { 'if-none-match': '*' }, 304, revalidated],
       [`GET /db/${id}/file`, { range: 'bytes=900000-' }, 416, unstored],
     ]),
-    ['GET /db/small', {}, 200, revalidated],
-    ['GET /db/small', { 'if-none-match': '*' }, 304, revalidated],
+    ['GET /db/small', {}, 200, unstored],
+    ['GET /db/small', { 'if-none-match': '*' }, 304, unstored],
     ['GET /db/small?conflicts=true', {}, 200, unstored],
     ['GET /db/large?attachments=true', {}, 200, stream],
     ['GET /db/absent', {}, 404, unstored],
@@ -76,6 +76,20 @@ test.each([{ 'Cache-Control': 'must-revalidate' }, {}])(
     expect([answer.text, answer.headers.get('cache-control')]).toEqual(['{}', stream]);
   },
 );
+
+test('a new content type ends the 304 for a browser, and the digest stays the tag for programs', async () => {
+  const get = (headers: Record<string, string>) => witness.app.request('GET', '/db/typed/file', undefined, headers);
+  const { json } = await leader.app.request('PUT', '/db/typed/file', 'a,b', { 'content-type': 'text/plain' });
+  const { headers } = await get({ 'user-agent': 'Mozilla/5.0' });
+  const tag = `"${headers.get('content-md5')}"`;
+  const statusSince = async (time: string) => (await get({ 'if-none-match': tag, 'if-modified-since': time })).status;
+  expect([headers.get('etag'), await statusSince(headers.get('last-modified')!)]).toEqual([tag, 304]);
+  await leader.app.request('PUT', `/db/typed/file?rev=${json.rev}`, 'a,b', { 'content-type': 'text/csv' });
+  expect(await statusSince(headers.get('last-modified')!)).toBe(200);
+  for (const own of ['', new Date(0).toUTCString(), new Date().toUTCString()]) expect(await statusSince(own)).toBe(304);
+  const part = await get({ 'if-range': tag, range: 'bytes=1-' });
+  expect([part.status, part.headers.get('last-modified')]).toEqual([206, null]);
+});
 
 test('no cache stores a preflight, or the refusal of a malformed request', async () => {
   const preflight = { origin, 'access-control-request-method': 'PUT' };
