@@ -8,9 +8,13 @@ import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import sqlite from 'node-sqlite3-wasm';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { connect } from '../../src/client/client.ts';
 import { basicAuthorization } from '../../src/client/wire.ts';
+import { openDevice, sqliteStorage } from '../../src/device/device.ts';
 import { freePorts } from '../ports.ts';
+import { startS3Mock } from '../support/s3-mock.ts';
 import { waitUntil } from '../waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 
@@ -275,4 +279,42 @@ test('a directory opens that release 0.5.0 wrote and then called damaged', async
   await node.kill();
   await node.start();
   expect(await read()).toMatchObject(documents);
+});
+
+/** The node has format 3. `picture.json` has the objects of its bucket as Latin-1, and the device has one unsent vote. */
+test('a node with a bucket, its points, its backup file and the SQLite file of a device open as 0.5.0 left them', async () => {
+  const [harness, s3] = [openHarness(), await startS3Mock({ bucket: 'files' })];
+  onTestFinished(() => harness.close().then(s3.close));
+  const directory = await harness.temporaryDirectory();
+  await unpack('stored-beside-by-15cc93d', directory);
+  const stored = JSON.parse(await readFile(join(directory, 'picture.json'), 'utf8'));
+  for (const [key, text] of Object.entries<string>(stored.objects)) s3.objects.set(key, Buffer.from(text, 'latin1'));
+  const { environment } = s3;
+  const flags = ['--attachments', 's3://files/app', '--moved', ...s3.flags];
+  const { url } = await harness.startNode({ dataDirectory: join(directory, 'node'), flags, environment });
+  const pictureOf = async (name: string) => {
+    const database = connect(url).database<{ votes: number; labels: string[]; text: string }>(name);
+    const { labels, votes } = (await database.get('card'))!;
+    const bytes = Buffer.from(await (await database.attachment('photo', 'a.jpg'))!.arrayBuffer());
+    const photo = createHash('md5').update(bytes).digest('hex');
+    return { card: [votes, labels.toSorted().join()], photo, late: (await database.get('late'))?.text };
+  };
+  await expect.poll(() => pictureOf('board'), { timeout: 30_000 }).toEqual(stored.shown);
+
+  const sources = { points: ['s3://files/points', ...s3.flags], file: [join(directory, 'file.backup')] };
+  for (const [name, source] of Object.entries(sources)) {
+    const verify = harness.run(['backup', ...source, '--verify'], { environment });
+    const restore = harness.run(['restore', ...source, '--database', 'board', '--as', name, '--url', url], {
+      environment,
+    });
+    for (const command of [verify, restore]) expect(await command.exited, command.output()).toBe(0);
+    expect(await pictureOf(name)).toEqual(stored.shown);
+  }
+
+  const file = new sqlite.Database(join(directory, 'phone.db'));
+  const phone = openDevice(url, { storage: sqliteStorage(file) });
+  onTestFinished(() => phone.close().then(() => file.close()));
+  const board = phone.database('board');
+  await expect.poll(() => board.get('card'), { timeout: 30_000 }).toMatchObject({ votes: 6 });
+  await expect.poll(() => pictureOf('board'), { timeout: 30_000 }).toMatchObject({ card: [6, 'node,sent,unsent'] });
 });

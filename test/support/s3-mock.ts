@@ -48,6 +48,7 @@ export type S3MockFault =
   | 'silent_body';
 
 interface S3MockOptions {
+  readonly bucket?: string;
   /** The time with which signatures are compared. */
   readonly now?: () => number;
   readonly region?: string;
@@ -82,7 +83,12 @@ export interface S3Mock {
   resume(): Promise<void>;
 }
 
-export async function startS3Mock({ now = Date.now, region = 'us-east-1', tls }: S3MockOptions = {}): Promise<S3Mock> {
+export async function startS3Mock({
+  bucket = 'bucket',
+  now = Date.now,
+  region = 'us-east-1',
+  tls,
+}: S3MockOptions = {}): Promise<S3Mock> {
   const nextFaults: S3MockFault[] = [];
   const server = tls ? createTlsServer({ cert: readFileSync(tls.cert), key: readFileSync(tls.key) }) : createServer();
   const listen = async (port: number) => void (await once(server.listen(port, '127.0.0.1'), 'listening'));
@@ -92,7 +98,7 @@ export async function startS3Mock({ now = Date.now, region = 'us-east-1', tls }:
   const key = { keyId: 'MOCKKEYID7Q2X', secret: 'mock/Secret+9fK3zW' };
   const mock: S3Mock = {
     endpoint,
-    bucket: 'bucket',
+    bucket,
     settings: { endpoint, region, ...key },
     flags: ['--s3-endpoint', endpoint, '--s3-region', region],
     environment: { TERCET_S3_KEY_ID: key.keyId, TERCET_S3_SECRET: key.secret },
