@@ -8,6 +8,8 @@ export interface BackupAttachmentMetadata {
   readonly revpos: number;
   readonly digest: string;
   readonly length: number;
+  /** Only in points: the content that stands in place of `data` lines. */
+  readonly bucket?: { readonly name: string };
 }
 
 /** The line before a leaf. */
@@ -25,6 +27,8 @@ export interface BackupLeafDocument {
   readonly path: readonly string[];
   /** `{"_id":…,"_rev":…,"_revisions":…` and the body. It stays text, so that numbers stay as they were written. */
   readonly text: string;
+  /** The body cannot be read, and `text` ends before it. */
+  readonly lacksBody?: true;
 }
 
 export type BackupLineContent =
@@ -36,14 +40,24 @@ export type BackupLineContent =
   | { readonly kind: 'doc'; readonly leaf: BackupLeafDocument }
   | { readonly kind: 'data'; readonly bytes: Buffer }
   | { readonly kind: 'local'; readonly id: string; readonly text: string }
+  | { readonly kind: 'unreadable'; readonly localId: string | undefined }
   | { readonly kind: 'other' };
 
-type LineText = { readonly kind: BackupLine['kind'] | undefined; readonly text: string };
-
+/** The fields that a node writes before the body of a leaf. The group is the id as JSON. */
+export const backupLeafFieldsPattern =
+  /^\{"_id":("(?:[^"\\]|\\.)*"),"_rev":"[^"]*"(?:,"_deleted":true)?,"_revisions":\{"start":\d+,"ids":\[[^\]]*\]\}/;
 const idAtStart = /^\{"(?:(?:doc|local)":\{"_id|removed)":("(?:[^"\\]|\\.)*")/;
 
-/** Throws for a line that {@link describeUnreadableLine} describes. */
-export function readBackupLineContent({ kind, text }: LineText): BackupLineContent {
+/** Of a damaged line, it gives the part that can be read. The parser's own message would quote the document. */
+export function readBackupLineContent(line: BackupLine): BackupLineContent {
+  try {
+    return parseSoundLine(line);
+  } catch {
+    return parseDamagedLine(line);
+  }
+}
+
+function parseSoundLine({ kind, text }: BackupLine): BackupLineContent {
   switch (kind) {
     case 'attachments': {
       const { purges, ...metadata } = JSON.parse(text) as BackupLeafMetadata & { readonly purges?: readonly object[] };
@@ -62,31 +76,21 @@ export function readBackupLineContent({ kind, text }: LineText): BackupLineConte
   }
 }
 
-/**
- * Names the place of a line that a restore cannot read; undefined for a sound one. The checksums of a backup do not show such a
- * line, if the node had the damage already.
- */
-export function describeUnreadableLine(line: LineText, database: string): string | undefined {
+function parseDamagedLine({ kind, text }: BackupLine): BackupLineContent {
+  // The digest of the attachment shows that these bytes are missing.
+  if (kind === 'data') return { kind, bytes: Buffer.alloc(0) };
   try {
-    readBackupLineContent(line);
-    return undefined;
+    if (kind !== 'doc') return { kind: 'unreadable', localId: JSON.parse(quotedIdOfBackupLine(text) ?? '') };
+    const fields = backupLeafFieldsPattern.exec(text.slice('{"doc":'.length))?.[0] ?? '';
+    return { kind, leaf: { ...parseLeaf(`${fields}}`), lacksBody: true } };
   } catch {
-    // The parser's own message would quote the document.
-    const id = quotedIdOfBackupLine(line.text);
-    return `${id === undefined ? 'A line' : `The document ${id}`} of ${database} cannot be read`;
+    return { kind: 'unreadable', localId: undefined };
   }
 }
 
 /** The id of a line's document as JSON, also when the body is damaged. Undefined: the line is about no document. */
 export function quotedIdOfBackupLine(text: string): string | undefined {
   return idAtStart.exec(text)?.[1];
-}
-
-/** Whether a restore of chosen documents passes over this line without reading it. */
-export function isLineOfOtherDocument({ text }: LineText, ids: ReadonlySet<string> | undefined): boolean {
-  if (ids === undefined) return false;
-  const id = quotedIdOfBackupLine(text);
-  return id !== undefined && !ids.has(JSON.parse(id));
 }
 
 function parseLeaf(text: string): BackupLeafDocument {

@@ -3,8 +3,10 @@
  * the last manifest before it has captured it. After damage a restore gives the same, or names a point that does.
  */
 
+import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { dayMs, minuteMs, PointTarget } from '../../../test/support/point-targets.ts';
+import { newBucketContentIdentity, writeBucketContent } from '../../objects/content-objects.ts';
 import { ObjectStoreError } from '../../objects/object-store.ts';
 import type { ContinuousBackup } from './continuous-backup.ts';
 import { AnotherPointWriterError } from './point-writer.ts';
@@ -145,4 +147,30 @@ test('--verify finds each line that a restore cannot read, wherever objects and 
     );
     expect(found.sort()).toEqual(planted.sort());
   }
+});
+
+test('--verify compares attachments with their digests, in the point and in a bucket', async () => {
+  const target = new PointTarget();
+  const command = await target.start();
+  const stub = { length: 4, digest: `md5-${createHash('md5').update('paid').digest('base64')}` };
+  for (const text of ['paid', 'laid']) {
+    const content = await writeBucketContent(target.store, newBucketContentIdentity(target.random), [
+      Buffer.from(text),
+    ]);
+    const attachments = [
+      { ...stub, name: 'far', bucket: { ...content, location: 'memory' } },
+      { ...stub, name: 'near' },
+    ];
+    const doc = { _id: text, _rev: '1-a', _revisions: { start: 1, ids: ['a'] } };
+    for (const line of [{ attachments }, { doc }, ...Array.from(text, (letter) => ({ data: btoa(letter) }))])
+      target.write('bills', JSON.stringify(line));
+  }
+  await target.addPoint(command);
+  const finding = (name: string) => [
+    expect.stringContaining(`"${name}" of the document "laid" of bills does not match`),
+  ];
+  expect(await target.verify()).toMatchObject({
+    chains: [{ unreadable: finding('near') }],
+    lostAttachments: finding('far'),
+  });
 });

@@ -1,10 +1,11 @@
 /** Reads and checks every object of a target, for `tercet backup --verify`. Expiry checks a chain here before it relies on it. */
 
+import { createHash } from 'node:crypto';
 import { type ObjectStore, ObjectStoreError } from '../../objects/object-store.ts';
 import { formatCount } from '../../reporting/counts.ts';
 import type { CliProgressReporter } from '../../reporting/progress.ts';
 import { forEachConcurrently } from '../../runtime/bounded-concurrency.ts';
-import { describeUnreadableLine } from '../format/line-contents.ts';
+import { BackupDamageFinder, type BucketDigestCheck, matchesAttachmentDigest } from '../format/damage-finder.ts';
 import { backupLineKindOf } from '../format/lines.ts';
 import { type AttachmentBucketOpener, AttachmentBucketReader } from './bucket-references.ts';
 import { noteChainDamage } from './chain-monitor.ts';
@@ -26,7 +27,7 @@ export interface ChainVerification {
   readonly whole: readonly PointManifest[];
   /** In the order of the points. A damaged manifest that has a copy in a summary is here too, and harms no point. */
   readonly damage: readonly DamagedPointError[];
-  /** A sentence for each line that a restore cannot read. A new chain would not help, because the node had the damage. */
+  /** A sentence for each unreadable line and each wrong attachment. A new chain would not help, because the node had the damage. */
   readonly unreadable: readonly string[];
 }
 
@@ -38,6 +39,9 @@ export interface PointsVerification {
   readonly noteFailure: string | undefined;
 }
 
+/** By the name of the content. Of the leaves that share a content, the last one stands for all. */
+type BucketDigestChecks = Map<string, BucketDigestCheck>;
+
 /** @throws OptionsError for a target without points, and ObjectStoreError when the store fails */
 export async function verifyPoints(
   store: ObjectStore,
@@ -46,9 +50,10 @@ export async function verifyPoints(
   const archive = await openArchiveWithPoints(store);
   let chains: ChainVerification[] = [];
   const references = new Map<string, PointContentRow>();
+  const checks: BucketDigestChecks = new Map();
   for (const [index, chain] of archive.chains.entries()) {
     const show = (text: string) => progress.show(`Chain ${index + 1} of ${archive.chains.length}: ${text}`);
-    const verified = await verifyChain(archive, chain, show);
+    const verified = await verifyChain(archive, chain, checks, show);
     chains.push(verified);
     for await (const [, rows] of archive.readTables(verified.whole, ({ contents }) => contents))
       for (const row of rows) references.set(row[2].name, row);
@@ -63,7 +68,7 @@ export async function verifyPoints(
     chains = chains.filter(({ chain }) => !isExpired(chain));
     noteFailure = await noteDamage(store, chains);
   }
-  return { chains, noteFailure, lostAttachments: await findLostAttachments(references, openBucket, progress) };
+  return { chains, noteFailure, lostAttachments: await findLostAttachments(references, checks, openBucket, progress) };
 }
 
 /** Reads all data objects of these points. */
@@ -97,16 +102,25 @@ async function* readDataObjects(
 }
 
 /** Like {@link findDamagedData}, and reads each line of each piece as a restore does. */
-async function verifyData(archive: PointArchive, manifests: readonly PointManifest[], show: (text: string) => void) {
+async function verifyData(
+  archive: PointArchive,
+  manifests: readonly PointManifest[],
+  checks: BucketDigestChecks,
+  show: (text: string) => void,
+) {
   const damage: DamagedPointError[] = [];
   const unreadable: string[] = [];
-  let check: ((object: Uint8Array) => Iterable<string>) | undefined;
+  let checker: Awaited<ReturnType<typeof openPieceChecker>>;
   for await (const { bytes, index, manifest } of readDataObjects(archive, manifests, show)) {
-    if (index === 0) check = await openPieceChecker(archive, manifest);
+    if (index === 0) checker = await openPieceChecker(archive, manifest);
     if (bytes instanceof DamagedPointError) {
       damage.push(bytes);
-      check = undefined;
-    } else for (const place of check?.(bytes) ?? []) unreadable.push(place);
+      checker = undefined;
+    } else checker?.addObject(bytes);
+    if (checker === undefined || index < manifest.objects.length - 1) continue;
+    for (const { description } of checker.finder.end())
+      unreadable.push(`${description}, in the point of ${formatPointTime(manifest.at)}.`);
+    for (const check of checker.finder.bucketChecks) checks.set(check.content, check);
   }
   return { damage, unreadable };
 }
@@ -121,23 +135,27 @@ async function openPieceChecker({ request, store }: PointArchive, manifest: Poin
     )
     .sort((one, other) => other.start - one.start);
   const readFrames = createPointFrameReader();
-  return function* (object: Uint8Array): Generator<string> {
+  const finder = new BackupDamageFinder();
+  let number = 0;
+  const addObject = (object: Uint8Array) => {
     for (const { lines, offset } of readFrames(object)) {
       while (pieces.length > 0 && pieces.at(-1)!.end <= offset) pieces.pop();
       const piece = pieces.at(-1);
       // Tables, and pieces that a node broke off, lie between the pieces that count.
       if (piece === undefined || offset < piece.start) continue;
       for (const text of lines) {
-        const place = describeUnreadableLine({ kind: backupLineKindOf(text), text }, piece.database);
-        if (place !== undefined) yield `${place}, in the point of ${formatPointTime(manifest.at)}.`;
+        const kind = backupLineKindOf(text);
+        if (kind !== undefined) finder.addLine({ kind, number: ++number, text }, piece.database);
       }
     }
   };
+  return { addObject, finder };
 }
 
 async function verifyChain(
   archive: PointArchive,
   chain: PointChain,
+  checks: BucketDigestChecks,
   show: (text: string) => void,
 ): Promise<ChainVerification> {
   const { damage: broken, manifests } = await archive.readChain(chain);
@@ -155,7 +173,7 @@ async function verifyChain(
     if (++done % 100 === 0) show(`${formatCount(done)} of ${formatCount(numbers.length)} manifests`);
   });
   if (broken !== undefined && !damage.some(({ message }) => message === broken.message)) damage.push(broken);
-  const { damage: damagedData, unreadable } = await verifyData(archive, [...readable.values()], show);
+  const { damage: damagedData, unreadable } = await verifyData(archive, [...readable.values()], checks, show);
   const firstLost = damagedData.reduce((first, { number }) => Math.min(first, number), Number.POSITIVE_INFINITY);
   return {
     chain,
@@ -182,6 +200,7 @@ async function noteDamage(store: ObjectStore, chains: readonly ChainVerification
 
 async function findLostAttachments(
   references: ReadonlyMap<string, PointContentRow>,
+  checks: BucketDigestChecks,
   openBucket: AttachmentBucketOpener,
   progress: CliProgressReporter,
 ): Promise<string[]> {
@@ -191,9 +210,13 @@ async function findLostAttachments(
   await forEachConcurrently(references.values(), pointReadsAtOnce, async ([database, attachment, content]) => {
     const chunks = buckets.read(content);
     let next = await chunks.next();
-    while (next.done !== true) next = await chunks.next();
+    const md5 = createHash('md5');
+    for (; next.done !== true; next = await chunks.next()) md5.update(next.value);
+    const check = checks.get(content.name);
     if (next.value !== undefined)
       lost.push(`An attachment ${JSON.stringify(attachment)} of ${database} is lost: ${next.value}`);
+    else if (check !== undefined && !matchesAttachmentDigest(md5, check.digest))
+      lost.push(`${check.description}, in ${content.location}.`);
     if (++done % 10 === 0) progress.show(`${formatCount(done)} of ${formatCount(references.size)} attachments`);
   });
   return lost.sort();

@@ -14,6 +14,7 @@ import { formatCountWithNoun, formatNameList } from '../../reporting/counts.ts';
 import { type BackupLeafMetadata, readBackupLineContent } from '../format/line-contents.ts';
 import type { BackupDatabaseHeader, BackupLine } from '../format/lines.ts';
 import { RestoreAttachmentSpool } from './attachment-spool.ts';
+import type { RestoreDamageGuard } from './damage-guard.ts';
 import {
   type BackupLeafRevision,
   backupRevisionToNewEditJson,
@@ -22,7 +23,7 @@ import {
 } from './documents.ts';
 import type { RestoreOptions } from './options.ts';
 import { type DatabaseRestoreResult, RestoreOutcomeTally } from './outcome-tally.ts';
-import { type OverwriteEdit, planDocumentOverwrite } from './overwrite-plan.ts';
+import { type OverwriteEdit, type OverwritePlan, planDocumentOverwrite } from './overwrite-plan.ts';
 import {
   type RestorePayloadDocument,
   RestoreRequestSender,
@@ -39,6 +40,7 @@ interface OverwriterOptions extends Pick<RestoreOptions, 'isDryRun' | 'progress'
   readonly name: string;
   readonly settings: BackupDatabaseHeader;
   readonly backupTimeMs: number;
+  readonly guard: RestoreDamageGuard;
 }
 
 type SpooledLeaf = BackupLeafRevision & { readonly spool: RestoreAttachmentSpool };
@@ -82,9 +84,10 @@ export class DatabaseOverwriter {
     const last = this.#batch.at(-1);
     if (content.kind === 'attachments') this.#metadata = content.metadata;
     else if (content.kind === 'data') await last?.leaves.at(-1)?.spool.add(content.bytes);
+    else if (content.kind === 'unreadable') this.#options.guard.refuseLine(line);
     else if (content.kind === 'doc') {
       const metadata = this.#metadata ?? { attachments: [] };
-      const leaf = toBackupLeafRevision(content.leaf, metadata, last?.id);
+      const leaf = toBackupLeafRevision(content.leaf, metadata, last?.id, this.#options.guard.damageOf(line));
       this.#metadata = undefined;
       if (leaf.isWinner) await this.#beginDocument(leaf.id);
       this.#batch.at(-1)!.leaves.push({ ...leaf, spool: new RestoreAttachmentSpool() });
@@ -153,11 +156,17 @@ export class DatabaseOverwriter {
 
   /** @returns the documents that have to be compared again */
   async #attempt(documents: readonly PendingDocument[], isFirst: boolean): Promise<readonly PendingDocument[]> {
-    const { isDryRun, revives } = this.#options;
+    const { guard, isDryRun, revives } = this.#options;
     const [joins, edits]: [Write[], Write[]] = [[], []];
     for (const [at, present] of (await this.#fetchPresent(documents)).entries()) {
       const document = documents[at]!;
       const plan = planDocumentOverwrite(document.leaves, present, { mayJoin: isFirst, revivesPurged: revives });
+      const damage = findNeededDamage(document, plan);
+      if (damage !== undefined) {
+        document.outcome = 'refused';
+        document.refusal = guard.refuseDocument(damage);
+        continue;
+      }
       document.outcome ??= plan.outcome;
       document.lacksSide = plan.lacksSide;
       document.refusal = undefined;
@@ -169,7 +178,7 @@ export class DatabaseOverwriter {
     }
     await this.#write(joins, 'revisions');
     await this.#write(edits, 'edits');
-    const refused = documents.filter(({ refusal }) => refusal !== undefined);
+    const refused = documents.filter(({ outcome, refusal }) => refusal !== undefined && outcome !== 'refused');
     return [...new Set([...joins.map(([document]) => document), ...refused])];
   }
 
@@ -192,6 +201,15 @@ export class DatabaseOverwriter {
         some[at]![0].refusal ??= refusal;
     }
   }
+}
+
+/** A plan compares the bodies of all live leaves, but needs attachments only of the leaves that it writes. */
+function findNeededDamage({ leaves }: PendingDocument, { edits, joinsRevisions }: OverwritePlan) {
+  const writesWinner = edits.some(({ deletes }) => !deletes);
+  return leaves.find(
+    ({ damage, deleted, isWinner, lacksBody }) =>
+      damage && ((lacksBody && !deleted) || joinsRevisions || (isWinner && writesWinner)),
+  )?.damage;
 }
 
 /** The node goes on with its own state, which may have changed since the backup. */

@@ -12,9 +12,10 @@ import { isDbLockedByRestore } from '../../database/unfinished-restores.ts';
 import type { RevisionId } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { formatCountWithNoun } from '../../reporting/counts.ts';
-import { type BackupLeafMetadata, isLineOfOtherDocument, readBackupLineContent } from '../format/line-contents.ts';
+import { type BackupLeafMetadata, readBackupLineContent } from '../format/line-contents.ts';
 import type { BackupDatabaseHeader, BackupLine } from '../format/lines.ts';
 import { RestoreAttachmentSpool } from './attachment-spool.ts';
+import type { RestoreDamageGuard } from './damage-guard.ts';
 import {
   type BackupLeafRevision,
   backupRevisionToNewEditJson,
@@ -46,6 +47,7 @@ interface DatabaseRestoreOptions extends RestoreOptions {
   readonly name: string;
   readonly settings: BackupDatabaseHeader;
   readonly journal: RestoreJournal;
+  readonly guard: RestoreDamageGuard;
 }
 
 type PendingDocument = BackupLeafRevision & RestorePayloadDocument;
@@ -89,10 +91,8 @@ export class DatabaseRestorer {
   }
 
   async addLine(line: BackupLine): Promise<void> {
-    if (isLineOfOtherDocument(line, this.#options.ids)) {
-      this.#metadata = noMetadata;
-      return this.#finishLast();
-    }
+    const { guard, ids } = this.#options;
+    if (line.kind === 'local' && ids !== undefined) return;
     const content = readBackupLineContent(line);
     if (content.kind === 'data') return this.#last?.contents.add(content.bytes);
     await this.#finishLast();
@@ -100,15 +100,20 @@ export class DatabaseRestorer {
       this.#metadata = content.metadata;
       if (content.purges !== undefined) await this.#restorePurges(content.purges);
     } else if (content.kind === 'doc') {
-      const document = toBackupLeafRevision(content.leaf, this.#metadata, this.#previousId);
+      const document = toBackupLeafRevision(content.leaf, this.#metadata, this.#previousId, guard.damageOf(line));
       this.#metadata = noMetadata;
       this.#previousId = document.id;
+      if (ids?.has(document.id) === false) return;
       // The leaves of a document stay together, because a rule for conflicts would merge a part of them.
       const isFull = this.#batch.length >= restoreBatchDocumentsMax || this.#batchBytes >= restoreBatchBytesMax;
       if (isFull && (document.isWinner || this.#batchBytes >= 2 * restoreBatchBytesMax)) await this.#send();
       this.#last = { document, contents: new RestoreAttachmentSpool() };
     } else if (content.kind === 'local') {
       await this.#writeLocal(content);
+    } else if (content.kind === 'unreadable') {
+      if (content.localId === undefined) guard.refuseLine(line);
+      else if (await this.#lacksLocal(content.localId))
+        this.#countOutcome(content.localId, 'refused', guard.refuseDocument(guard.damageOf(line)!));
     }
   }
 
@@ -135,7 +140,7 @@ export class DatabaseRestorer {
     this.#last = undefined;
     try {
       // The backup could not read the rest, and a line of it says so.
-      if (spool.length < document.attachments.reduce((sum, { length }) => sum + length, 0)) {
+      if (!document.damage && spool.length < document.attachments.reduce((sum, { length }) => sum + length, 0)) {
         // The gaps of a backup do not decide the exit code of a restore of chosen documents.
         if (this.#options.ids !== undefined)
           this.#countOutcome(document.id, 'refused', 'The backup lacks an attachment.');
@@ -163,7 +168,8 @@ export class DatabaseRestorer {
 
   async #restore(batch: readonly PendingDocument[]): Promise<void> {
     const before = this.#isNew ? undefined : await this.#predictOutcomes(batch);
-    const refusals = await this.#write(batch, 'revisions');
+    const isMissing = (at: number) => before === undefined || ['restored', 'conflict'].includes(before[at]!.outcome);
+    const refusals = await this.#writeSound(batch, 'revisions', isMissing);
     // A rule for conflicts may have resolved a conflict as soon as the revision was joined.
     const isContested = this.#options.revives && before?.some(({ outcome }) => outcome === 'conflict') === true;
     // After a switch of strategy, a forgotten deletion shows only when an old revision arrives.
@@ -189,7 +195,7 @@ export class DatabaseRestorer {
           origin: undefined,
         });
     }
-    for (const [at, refusal] of (await this.#write(edits, 'edits')).entries())
+    for (const [at, refusal] of (await this.#writeSound(edits, 'edits', () => true)).entries())
       this.#tally.addExample(edits[at]!.id, this.#countOutcome(edits[at]!.id, edits[at]!.outcome, refusal));
   }
 
@@ -225,6 +231,21 @@ export class DatabaseRestorer {
     return outcome;
   }
 
+  /** Leaves damaged leaves out, and refuses those that the database needs. */
+  async #writeSound(
+    documents: readonly PendingDocument[],
+    kind: 'revisions' | 'edits',
+    isNeeded: (at: number) => boolean,
+  ): Promise<readonly RestoreRefusalReason[]> {
+    const sound = documents.filter(({ damage }) => damage === undefined);
+    const refusals = await this.#write(sound, kind);
+    let next = 0;
+    return documents.map(({ damage }, at) => {
+      if (damage === undefined) return refusals[next++];
+      return isNeeded(at) ? this.#options.guard.refuseDocument(damage) : undefined;
+    });
+  }
+
   /** In a dry run, every write counts as taken. */
   async #write(
     ...[documents, kind]: Parameters<RestoreRequestSender['write']>
@@ -232,11 +253,15 @@ export class DatabaseRestorer {
     return this.#options.isDryRun ? documents.map(() => undefined) : this.#requests.write(documents, kind);
   }
 
+  async #lacksLocal(id: string): Promise<boolean> {
+    const path = `${this.#path}/_local/${encodeURIComponent(id.slice('_local/'.length))}`;
+    return this.#isNew || (await ignoreNotFound(requestJsonWithRetry(this.#node, 'GET', path))) === undefined;
+  }
+
   /** Writes a local document unless the database has one with this id. */
   async #writeLocal({ id, text }: { readonly id: string; readonly text: string }): Promise<void> {
     await this.#send();
-    const path = `${this.#path}/_local/${encodeURIComponent(id.slice('_local/'.length))}`;
-    if (!this.#isNew && (await ignoreNotFound(requestJsonWithRetry(this.#node, 'GET', path))) !== undefined) return;
+    if (!(await this.#lacksLocal(id))) return;
     const [refusal] = await this.#write([{ text, attachments: [], contents: Buffer.alloc(0) }], 'revisions');
     if (refusal !== undefined) this.#countOutcome(id, 'refused', refusal);
   }

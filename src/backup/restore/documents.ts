@@ -13,7 +13,8 @@
 
 import { requestJsonWithRetry } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
-import type { BackupLeafDocument, BackupLeafMetadata } from '../format/line-contents.ts';
+import type { BackupDamage } from '../format/damage-finder.ts';
+import { type BackupLeafDocument, type BackupLeafMetadata, backupLeafFieldsPattern } from '../format/line-contents.ts';
 
 export type DocumentRestoreOutcome =
   | 'restored'
@@ -31,6 +32,8 @@ export type RestoreOutcomeCounts = Map<DocumentRestoreOutcome, number>;
 export interface BackupLeafRevision extends BackupLeafDocument, BackupLeafMetadata {
   /** Whether the document showed this leaf. A backup has the winner before the other leaves. */
   readonly isWinner: boolean;
+  /** A damaged leaf is never written. */
+  readonly damage: BackupDamage | undefined;
 }
 
 interface Winner {
@@ -38,25 +41,23 @@ interface Winner {
   readonly deleted: boolean;
 }
 
-const underscoreFields =
-  /^\{"_id":("(?:[^"\\]|\\.)*"),"_rev":"[^"]*"(?:,"_deleted":true)?,"_revisions":\{"start":\d+,"ids":\[[^\]]*\]\}/;
-
 /** @param previousId the id of the leaf before this one */
 export function toBackupLeafRevision(
   leaf: BackupLeafDocument,
   { attachments, origin }: BackupLeafMetadata,
   previousId: string | undefined,
+  damage: BackupDamage | undefined,
 ): BackupLeafRevision {
-  return { ...leaf, isWinner: leaf.id !== previousId, attachments, origin };
+  return { ...leaf, isWinner: leaf.id !== previousId, attachments, origin, damage };
 }
 
 /** The same content as an edit of the revision `base`. @param base undefined: the database has forgotten the document */
 export function backupRevisionToNewEditJson({ text }: BackupLeafRevision, base: string | undefined): string {
-  return text.replace(underscoreFields, (_, id: string) => `{"_id":${id}${base ? `,"_rev":"${base}"` : ''}`);
+  return text.replace(backupLeafFieldsPattern, (_, id: string) => `{"_id":${id}${base ? `,"_rev":"${base}"` : ''}`);
 }
 
 export function backupRevisionBodyJson({ text }: BackupLeafRevision): string {
-  return `{${text.replace(underscoreFields, '').replace(/^,/, '')}`;
+  return `{${text.replace(backupLeafFieldsPattern, '').replace(/^,/, '')}`;
 }
 
 export interface PredictedRestoreOutcome {

@@ -22,6 +22,8 @@ export interface RestoreOptions {
   readonly acceptsOtherCluster: boolean;
   /** Whether a database that has documents is an error, because the operator has asked for its state at a time. */
   readonly refusesMerge: boolean;
+  /** Whether the restore goes on without the documents that are damaged in the backup. */
+  readonly skipsDamaged: boolean;
   readonly isDryRun: boolean;
   /** Undefined: the backup is a file. */
   readonly run: PointRestoreRun | undefined;

@@ -11,12 +11,11 @@ import { formatCount, formatNameList } from '../../reporting/counts.ts';
 import { isEarlierRelease } from '../../runtime/version.ts';
 import { perUserDatabaseTemplateName } from '../../sharing/shared-database-names.ts';
 import { type RereadableBackupFile, readBackupFileLines } from '../format/backup-file.ts';
+import { BackupDamageFinder } from '../format/damage-finder.ts';
 import { BackupMissingDataTracker } from '../format/gap-tracker.ts';
-import { describeUnreadableLine, isLineOfOtherDocument } from '../format/line-contents.ts';
 import {
   type BackupDatabaseHeader,
   type BackupHeader,
-  type BackupLine,
   type BackupReplicationSettings,
   parseBackupLine,
 } from '../format/lines.ts';
@@ -26,8 +25,6 @@ import { type CheckedBackup, hasDatabaseBeenWritten } from './target-survey.ts';
 import { requireNonMergingRestoreTarget, requirePerUserTemplateForRestore } from './templates.ts';
 
 const listedNamesMax = 20;
-const unreadableAdvice =
-  '--database and --document restore the others, and an earlier or later backup may have this one whole.';
 
 /** Reads the whole file. @throws OptionsError */
 export async function checkRestorePreconditions(
@@ -46,8 +43,7 @@ export async function checkRestorePreconditions(
   const withFieldRules = new Set<string>();
   let lastLiveId: string | undefined;
   let conflictId: string | undefined;
-  /** The first such line of each database. */
-  const unreadable = new Map<string, string>();
+  const finder = new BackupDamageFinder();
   for await (const line of readBackupFileLines(file)) {
     gaps.addLine(line);
     if (line.kind === 'header') header ??= parseBackupLine<BackupHeader>(line);
@@ -61,18 +57,16 @@ export async function checkRestorePreconditions(
       if (security !== undefined) rightsReport.recordBackupSecurity(name, security);
     }
     const current = names.at(-1) ?? '';
-    const place = describeUnreadableLine(line, current);
-    if (place !== undefined && !unreadable.has(current) && !isLineOfOtherDocument(line, ids))
-      unreadable.set(current, `${place}, in line ${line.number}.`);
-    if (line.kind !== 'doc' || place !== undefined) continue;
-    if (current === '_users') erased.addAccount(leafIn(line));
+    const content = finder.addLine(line, current);
+    if (content.kind !== 'doc') continue;
+    if (current === '_users') erased.addAccount(JSON.parse(content.leaf.text) as Leaf);
     if (current === templatesDatabaseName) {
-      const doc = leafIn(line);
+      const doc = JSON.parse(content.leaf.text) as Leaf;
       hasUserFunction ||= doc._id === `_design/${perUserDatabaseTemplateName}` && doc.validate_doc_update !== undefined;
       if (doc.replication?.fields) withFieldRules.add(templatesDatabaseName);
     }
     if ((unseen.size > 0 || as !== undefined) && current === database) {
-      const { _deleted, _id } = leafIn(line);
+      const { _deleted, _id } = JSON.parse(content.leaf.text) as Leaf;
       if (_deleted !== true && ids?.has(_id) !== false) {
         unseen.delete(_id);
         // The leaves of a document follow each other.
@@ -83,12 +77,8 @@ export async function checkRestorePreconditions(
     documents += 1;
     if (documents % 10_000 === 0) progress.show(`Checking the backup: ${formatCount(documents)} documents`);
   }
-  const requireReadable = (wanted: readonly string[]) => {
-    const place = wanted.map((name) => unreadable.get(name)).find((each) => each !== undefined);
-    if (place !== undefined)
-      throw new OptionsError(`The backup is damaged, and nothing is restored. ${place} ${unreadableAdvice}`);
-  };
-  const checked = (wanted: readonly string[]) => ({ header: header!, gaps, names: wanted, allNames: names });
+  const damage = finder.end();
+  const checked = (wanted: readonly string[]) => ({ header: header!, gaps, damage, names: wanted, allNames: names });
   const hasFieldRules = database === undefined ? withFieldRules.size > 0 : withFieldRules.has(database);
   if (hasFieldRules) await requireUpgraded(node, 'The setting fields', { mustKnowAll: replaces });
   if (database === undefined) {
@@ -100,11 +90,8 @@ export async function checkRestorePreconditions(
         : `the account ${user} was deleted since (--revive brings both back)`;
       progress.print(`${name}: left out, because ${reason}`);
     }
-    const wanted = names.filter((name) => !leftOut.has(name) && (name !== '_replicator' || withReplications));
-    requireReadable(wanted);
-    return checked(wanted);
+    return checked(names.filter((name) => !leftOut.has(name) && (name !== '_replicator' || withReplications)));
   }
-  requireReadable([database]);
   const [missing] = gaps.lacks(database);
   if (missing !== undefined && (!names.includes(database) || unseen.size > 0 || replaces))
     throw new OptionsError(`The backup lacks ${missing}`);
@@ -157,8 +144,4 @@ function noSuchDatabase(wanted: string, names: readonly string[]): OptionsError 
 interface Leaf extends BackupAccountLeaf {
   readonly validate_doc_update?: unknown;
   readonly replication?: BackupReplicationSettings;
-}
-
-function leafIn(line: BackupLine): Leaf {
-  return parseBackupLine<{ readonly doc: Leaf }>(line).doc;
 }

@@ -10,8 +10,10 @@ import { templatesDatabaseName } from '../../database/databases.ts';
 import { formatCountWithNoun } from '../../reporting/counts.ts';
 import { perUserDatabaseTemplateName } from '../../sharing/shared-database-names.ts';
 import type { RereadableBackupFile } from '../format/backup-file.ts';
+import type { BackupDamage } from '../format/damage-finder.ts';
 import type { BackupMissingDataTracker } from '../format/gap-tracker.ts';
 import { removeAbandonedAttachmentSpools } from './attachment-spool.ts';
+import { RestoreDamageGuard } from './damage-guard.ts';
 import { forEachDatabaseInBackup } from './database-lines.ts';
 import { DatabaseOverwriter } from './database-overwriter.ts';
 import { DatabaseRestorer } from './database-restorer.ts';
@@ -21,7 +23,8 @@ import type { DatabaseRestoreResult } from './outcome-tally.ts';
 import { checkRestorePreconditions } from './preconditions.ts';
 import { describeReplicationSettingsDiff } from './replication.ts';
 import { RestoreRequestSender } from './request-sender.ts';
-import { chooseOverwriteTargets, refuseMergeIntoUsedDatabases } from './target-survey.ts';
+import { RestoreRightsReport } from './rights-report.ts';
+import { chooseOverwriteTargets, type RestoreTargets, refuseMergeIntoUsedDatabases } from './target-survey.ts';
 
 /** Receives the number of databases, then the result of each one, and then the end. */
 export interface RestoreListener {
@@ -55,8 +58,10 @@ export async function restoreBackup(
     overwrites && ids === undefined
       ? await chooseOverwriteTargets(node, backup, journal, options)
       : { restored: backup.names, overwritten: [], compared: [], unseen: [] };
+  const guard = new RestoreDamageGuard(backup.damage, 'none');
+  const context = { file, guard, node, report, journal, options, backupTimeMs: Date.parse(backup.header.made_at) };
+  await refuseNeededDamage(backup.damage, { restored, overwritten }, context);
   if (overwritten.length > 0 || (overwrites && ids !== undefined)) progress.print(options.undoAdvice);
-  const context = { file, node, report, journal, options, backupTimeMs: Date.parse(backup.header.made_at) };
   const restoreAll = async () => {
     if (restored.length > 1 && restored.includes(templatesDatabaseName)) await restoreUserTemplate(context);
     for (const round of orderInRounds(restored)) await restoreDatabases(round, context);
@@ -72,6 +77,24 @@ export async function restoreBackup(
     progress.print('Databases that were in use keep their rights, settings and local documents.');
   await options.rightsReport.checkRevivedAccounts(node);
   return { gaps: backup.gaps, unseen };
+}
+
+/** A dry run on the damaged databases shows whether this restore needs a damaged line. @throws OptionsError */
+async function refuseNeededDamage(
+  damage: readonly BackupDamage[],
+  { overwritten, restored }: Pick<RestoreTargets, 'overwritten' | 'restored'>,
+  context: RestoreContext,
+): Promise<void> {
+  const damaged = new Set(damage.map(({ database }) => database));
+  const isDamaged = (name: string) => damaged.has(name);
+  const dryRun = {
+    ...context,
+    guard: new RestoreDamageGuard(damage, context.options.skipsDamaged ? 'without_document' : 'all'),
+    report: { add: () => undefined },
+    options: { ...context.options, isDryRun: true, rightsReport: new RestoreRightsReport() },
+  };
+  await restoreDatabases(restored.filter(isDamaged), dryRun);
+  await overwriteDatabases(overwritten.filter(isDamaged), dryRun);
 }
 
 /**
@@ -103,6 +126,7 @@ function restoreUserTemplate(context: RestoreContext): Promise<void> {
 interface RestoreContext {
   readonly file: RereadableBackupFile;
   readonly backupTimeMs: number;
+  readonly guard: RestoreDamageGuard;
   readonly node: RunningNodeClient;
   readonly report: Pick<RestoreListener, 'add'>;
   readonly journal: RestoreJournal;
@@ -110,21 +134,21 @@ interface RestoreContext {
 }
 
 function restoreDatabases(names: readonly string[], context: RestoreContext): Promise<void> {
-  const { file, journal, node, options, report } = context;
+  const { file, guard, journal, node, options, report } = context;
   // Whole databases are set back by overwriteDatabases alone.
   const overwrites = options.overwrites && options.database !== undefined && options.ids !== undefined;
   return forEachDatabaseInBackup(file, names, async (settings) => {
     const name = options.as ?? settings.database;
-    const database = await DatabaseRestorer.begin(node, { ...options, overwrites, name, journal, settings });
+    const database = await DatabaseRestorer.begin(node, { ...options, overwrites, name, guard, journal, settings });
     return { addLine: (line) => database.addLine(line), end: async () => report.add(await database.end()) };
   });
 }
 
 function overwriteDatabases(names: readonly string[], context: RestoreContext): Promise<void> {
-  const { backupTimeMs, file, journal, node, options, report } = context;
+  const { backupTimeMs, file, guard, journal, node, options, report } = context;
   return forEachDatabaseInBackup(file, names, async (settings) => {
     const name = options.as ?? settings.database;
-    const database = new DatabaseOverwriter(node, { ...options, name, settings, backupTimeMs });
+    const database = new DatabaseOverwriter(node, { ...options, name, guard, settings, backupTimeMs });
     const end = async () => {
       const result = await database.end();
       const changed = await describeReplicationSettingsDiff(
@@ -153,11 +177,11 @@ const systemDatabaseAdvice: Readonly<Record<string, string>> = {
 /** Names the databases of the cluster itself that an overwrite leaves alone, although they differ from the backup. */
 function reportDifferences(
   names: readonly string[],
-  { backupTimeMs, file, node, options }: RestoreContext,
+  { backupTimeMs, file, guard, node, options }: RestoreContext,
 ): Promise<void> {
   return forEachDatabaseInBackup(file, names, async (settings) => {
     const name = settings.database;
-    const database = new DatabaseOverwriter(node, { ...options, isDryRun: true, name, settings, backupTimeMs });
+    const database = new DatabaseOverwriter(node, { ...options, isDryRun: true, name, guard, settings, backupTimeMs });
     const end = async () => {
       const { outcomeCounts } = await database.end();
       const count = [...outcomeCounts].reduce((sum, [outcome, each]) => sum + (outcome === 'unchanged' ? 0 : each), 0);

@@ -22,6 +22,7 @@ import { isSystemDatabase } from '../../database/databases.ts';
 import { isDbLockedByRestore } from '../../database/unfinished-restores.ts';
 import { formatCount, formatNameList } from '../../reporting/counts.ts';
 import { forEachConcurrently } from '../../runtime/bounded-concurrency.ts';
+import type { BackupDamage } from '../format/damage-finder.ts';
 import type { BackupMissingDataTracker } from '../format/gap-tracker.ts';
 import type { BackupHeader } from '../format/lines.ts';
 import type { RestoreJournal } from './journal.ts';
@@ -42,6 +43,7 @@ export interface RestoreTargets {
 export interface CheckedBackup {
   readonly header: BackupHeader;
   readonly gaps: BackupMissingDataTracker;
+  readonly damage: readonly BackupDamage[];
   /** The databases to restore. */
   readonly names: readonly string[];
   readonly allNames: readonly string[];

@@ -39,6 +39,9 @@ export const restoreFlags = {
     value: 'LOCATION',
     help: "With points: read attachments from this copy of the nodes' bucket, a directory or s3://bucket/prefix.",
   },
+  'skip-damaged': {
+    help: 'Go on without the documents whose body or attachment is damaged in the backup, and exit with 1.',
+  },
   'dry-run': { help: 'Say what would change, and write nothing.' },
   abandon: {
     help: 'Without SOURCE: give up unfinished restores, or that into --database. The documents restored so far stay, and users may use them.',
@@ -86,6 +89,7 @@ export function parseRestoreOptions(values: CliFlagValues, progress: CliProgress
     withReplications: values.has('replications'),
     acceptsOtherCluster: values.has('other-cluster'),
     refusesMerge: false,
+    skipsDamaged: values.has('skip-damaged'),
     isDryRun: values.has('dry-run'),
     run: undefined,
     undoAdvice:

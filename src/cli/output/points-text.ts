@@ -98,9 +98,7 @@ export function formatPointsVerification({ chains, lostAttachments, noteFailure 
     );
   }
   if (unreadable.length > 0)
-    lines.push(
-      `${describeUnreadable(unreadable)} A point after the next change of such a document has that database again.`,
-    );
+    lines.push(`${describeUnreadable(unreadable)} A point after the repair of such a document has it again.`);
   else if (lostAttachments.length === 0) {
     lines.push(`${share} ${whole.length === 1 ? 'is' : 'are'} whole.`);
     if (problems.length > 0 && whole.length === points)
@@ -133,7 +131,7 @@ function listProblems(problems: readonly string[]): string[] {
 }
 
 function describeUnreadable(places: readonly string[]): string {
-  return `The backup is damaged: ${formatCountWithNoun(places.length, 'line')} cannot be read, and a restore refuses a database with such a line.`;
+  return `The backup is damaged in ${formatCountWithNoun(places.length, 'place')}. "tercet restore --skip-damaged" restores the other documents.`;
 }
 
 function timeOf({ at }: PointManifest): string {
