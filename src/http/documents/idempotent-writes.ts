@@ -97,7 +97,7 @@ function isConflictOfOneAttempt(error: unknown): boolean {
 /** The earlier attempt may get in just before the fence, so the caller tries its write once more. */
 async function storeRetryFence(exchange: HttpExchange, database: Database, edit: DocumentEdit): Promise<void> {
   const fence = { id: retryFenceIdOf(edit), named: undefined, body: Buffer.from('{}') };
-  const ack = { policy: 'semi-sync', followers: 'majority', onTimeout: 'fail' } as const;
+  const ack = { policy: 'semi-sync', followers: 'majority', onTimeout: 'fail', timeoutMs: undefined } as const;
   await database.replaceLocal(fence, { ack, author: exchange.principal });
   await database.ensureFullCommit();
 }
