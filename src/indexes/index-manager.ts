@@ -21,12 +21,14 @@ import type {
   IndexBuildProgress,
   IndexDefinition,
   IndexOpenOptions,
+  IndexScanQuery,
   IndexService,
   IndexSnapshot,
   IndexStats,
   IndexUpdateMode,
   ReducedViewRow,
   ReduceFunctionSource,
+  ScannedIndexRow,
 } from '../services/indexes.ts';
 import { IndexCleanupSchedule } from './cleanup-schedule.ts';
 import { DesignDocumentIndexUpdater } from './design-index-updater.ts';
@@ -243,6 +245,12 @@ export class IndexManager implements IndexService {
         };
         return thread.pages(database, () => ask(first));
       },
+      scan: (whole) =>
+        scanAcrossInterruptions(whole, (query) =>
+          thread.pages(database, () =>
+            ask((index) => thread.request<IndexResultPage<string>>(database, { kind: 'scan', index, query })),
+          ),
+        ),
       offset: (query) =>
         ask(async (index) => {
           for (;;) {
@@ -269,6 +277,24 @@ export class IndexManager implements IndexService {
   /** For a request that names no open index, so that a new thread can answer it too. */
   #request<Result>(database: Database | undefined, request: IndexThreadRequest): Promise<Result> {
     return this.#thread.withRetries(() => this.#thread.request<Result>(database, request));
+  }
+}
+
+/** The function of any view can bring the thread down. A Mango query outlasts that, and goes on behind its last row. */
+async function* scanAcrossInterruptions(
+  query: IndexScanQuery,
+  read: (query: IndexScanQuery) => AsyncIterable<readonly string[]>,
+): AsyncGenerator<readonly ScannedIndexRow[]> {
+  let { after } = query;
+  try {
+    for await (const texts of read(query)) {
+      const rows = texts.map((text) => JSON.parse(text) as ScannedIndexRow);
+      after = rows.at(-1) ?? after;
+      yield rows;
+    }
+  } catch (error) {
+    if (after === query.after || !(error instanceof TercetError) || error.code !== 'service_unavailable') throw error;
+    yield* scanAcrossInterruptions({ ...query, after }, read);
   }
 }
 

@@ -116,7 +116,8 @@ export class IndexThreadClient {
       cursor = undefined;
       throw toClientError(error);
     } finally {
-      if (cursor !== undefined) await this.request(database, { kind: 'leave', cursor }).catch(() => undefined);
+      // The answer need not wait for this. If the request fails, the cursor has ended with its thread.
+      if (cursor !== undefined) void this.request(database, { kind: 'leave', cursor }).catch(() => undefined);
     }
   }
 }

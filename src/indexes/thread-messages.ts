@@ -5,7 +5,7 @@
 
 import type { IndexerFeedPosition } from '../database/feed/index-feed.ts';
 import type { ErrorCode } from '../errors/errors.ts';
-import type { IndexDefinition, IndexRowQuery, ReduceFunctionSource } from '../services/indexes.ts';
+import type { IndexDefinition, IndexRowQuery, IndexScanQuery, ReduceFunctionSource } from '../services/indexes.ts';
 import type { MapFunctionFailures } from './map-failures.ts';
 
 /** After this time a request ends at its next chance, so that other databases get the thread. */
@@ -76,6 +76,7 @@ export type IndexThreadRequest =
   | { readonly kind: 'offset'; readonly index: number; readonly query: IndexRowQuery }
   /** Answers {@link IndexResultPage}. */
   | { readonly kind: 'rows'; readonly index: number; readonly query: IndexRowQuery }
+  | { readonly kind: 'scan'; readonly index: number; readonly query: IndexScanQuery }
   | {
       readonly kind: 'groups';
       readonly index: number;

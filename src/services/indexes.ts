@@ -51,6 +51,19 @@ export interface IndexRowQuery {
   readonly namesDocuments?: boolean | undefined;
 }
 
+/** The rows of several ranges, for a reader that may stop at any row. */
+export interface IndexScanQuery extends Pick<IndexRowQuery, 'after' | 'descending'> {
+  /** In ascending order. A key that begins with an end belongs to the range. */
+  readonly ranges: readonly { readonly low: readonly unknown[]; readonly high: readonly unknown[] }[];
+  /** The size of the first page. Further pages are larger. */
+  readonly rowsAtFirst: number;
+}
+
+export interface ScannedIndexRow {
+  readonly id: string;
+  readonly key: readonly unknown[];
+}
+
 /** When an index takes in earlier writes: `true` before the query, `lazy` after it, `false` not at all. */
 export type IndexUpdateMode = 'true' | 'false' | 'lazy';
 
@@ -61,6 +74,8 @@ export interface IndexSnapshot {
   readonly sequence: string;
   /** Rows as JSON texts in the form for clients: `{"id":"a","key":2001,"value":null}`. */
   rows(query: IndexRowQuery): AsyncIterable<readonly string[]>;
+  /** All ranges of a Mango index as of one moment, so that a document whose key changes meanwhile has exactly one row. */
+  scan(query: IndexScanQuery): AsyncIterable<readonly ScannedIndexRow[]>;
   /** The number of rows before the first row of a query. */
   offset(query: IndexRowQuery): Promise<number>;
   /**

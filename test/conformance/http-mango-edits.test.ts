@@ -1,35 +1,88 @@
-/** What an indexed `_find` gives when documents change after the index has been read. */
+/** The law: an indexed `_find` gives each document once that matches all the time, however it is edited during the query. */
 
-import { expect, onTestFinished, test, vi } from 'vitest';
-import { IndexManager } from '../../src/indexes/index-manager.ts';
-import { startTestApp } from './http-app.ts';
+import fc from 'fast-check';
+import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
+import { IndexThreadClient } from '../../src/indexes/thread-client.ts';
+import { startTestApp, type TestApp } from './http-app.ts';
 
-test('a query gives no document twice, no deleted one, and none that has stopped matching', async () => {
-  const app = await startTestApp({ hasIndexes: true });
-  onTestFinished(() => app.close());
-  await app.request('PUT', '/db');
-  await app.request('POST', '/db/_index', { index: { fields: ['n'] } });
-  const docs = ['moved', 'deleted', 'changed', 'kept'].map((_id, n) => ({ _id, n }));
-  const saved = await app.request('POST', '/db/_bulk_docs', { docs });
-  const changes = [{ n: 9 }, { _deleted: true }, { n: -1 }];
-  const edits = changes.map((change, at) => ({ ...docs[at], _rev: saved.json[at].rev, ...change }));
-  const find = async () =>
-    (await app.request('POST', '/db/_find', { selector: { n: { $gte: 0 } }, limit: 4 })).json.docs;
-  const spy = vi.spyOn(IndexManager.prototype, 'open').mockImplementation(async function (
-    this: IndexManager,
+let app: TestApp;
+let databases = 0;
+beforeAll(async () => {
+  app = await startTestApp({ hasIndexes: true });
+});
+afterEach(() => void vi.restoreAllMocks());
+afterAll(() => app.close());
+
+/** Only every third document is wanted, so the first page of the index is not enough. */
+const ids = Array.from({ length: 18 }, (_, at) => `d${at}`);
+const wantedIds = ids.filter((_, at) => at % 3 === 0);
+const documentOf = (_id: string, n: number) => ({ _id, n, m: n, wanted: wantedIds.includes(_id) });
+/** Each matches the values from 0 to 3. */
+const selectors = {
+  'one range': { n: { $gte: 0 }, wanted: true },
+  'several ranges': { n: { $in: [0, 1, 2, 3] }, wanted: true },
+  'two indexes': {
+    $or: [
+      { n: { $in: [0, 1] }, wanted: true },
+      { m: { $in: [2, 3] }, wanted: true },
+    ],
+  },
+};
+
+async function fill(values: readonly number[], selector: object) {
+  const path = `/db${++databases}`;
+  await app.request('PUT', path);
+  for (const field of ['n', 'm']) await app.request('POST', `${path}/_index`, { index: { fields: [field] } });
+  const save = async (docs: object[]) => (await app.request('POST', `${path}/_bulk_docs`, { docs })).json;
+  const saved: { rev: string }[] = await save(ids.map((id, at) => documentOf(id, values[at]!)));
+  const find = async (): Promise<string[]> => {
+    const request = { selector, limit: wantedIds.length, allow_fallback: false };
+    return (await app.request('POST', `${path}/_find`, request)).json.docs.map(({ _id }: { _id: string }) => _id);
+  };
+  return { find, save, saved };
+}
+
+/** Runs `work` when the thread has answered the next read of rows, and before the query gets that answer. */
+function afterFirstPage(work: (thread: IndexThreadClient) => Promise<unknown>): void {
+  const { request } = IndexThreadClient.prototype;
+  const spy = vi.spyOn(IndexThreadClient.prototype, 'request').mockImplementation(async function (
+    this: IndexThreadClient,
     ...given
   ) {
+    if (!('query' in given[1])) return request.apply(this, given);
     spy.mockRestore();
-    const index = await this.open(...given);
-    return {
-      ...index,
-      async *rows(query) {
-        yield* index.rows(query);
-        await app.request('POST', '/db/_bulk_docs', { docs: edits.splice(0) });
-        // Another query updates the index.
-        await find();
-      },
-    };
+    const page = await request.apply(this, given);
+    await work(this);
+    return page;
   });
-  expect(await find()).toMatchObject([{ _id: 'moved', n: 9 }, { _id: 'kept' }]);
+}
+
+test.each(Object.entries(selectors))(
+  'a query of %s gives the documents that still match, each once',
+  async (_, selector) => {
+    const valuesFrom = (min: number) =>
+      fc.array(fc.integer({ min, max: 3 }), { minLength: ids.length, maxLength: ids.length });
+    const law = fc.asyncProperty(valuesFrom(0), valuesFrom(-2), async (before, after) => {
+      const { find, save, saved } = await fill(before, selector);
+      afterFirstPage(async () => {
+        await save(after.map((n, at) => ({ ...documentOf(ids[at]!, n), _rev: saved[at]!.rev, _deleted: n === -2 })));
+        // Another query updates the indexes.
+        await find();
+      });
+      expect((await find()).toSorted()).toEqual(wantedIds.filter((id) => after[ids.indexOf(id)]! >= 0).toSorted());
+    });
+    await fc.assert(law, { numRuns: 10, endOnFailure: true });
+  },
+);
+
+test('a query goes on behind its last row when its cursor is lost', async () => {
+  const { find } = await fill(
+    ids.map((_, at) => at),
+    selectors['one range'],
+  );
+  let isInterrupted = false;
+  afterFirstPage(async (thread) => {
+    isInterrupted = await thread.request(undefined, { kind: 'reopen', interrupts: true });
+  });
+  expect([await find(), isInterrupted]).toEqual([wantedIds, true]);
 });

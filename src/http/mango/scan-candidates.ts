@@ -16,7 +16,6 @@ import type { PaginationBookmark } from './bookmark.ts';
 import type { MangoFindRequest } from './find-request.ts';
 import { cachedIndexDefinitionsOf, mangoIndexDefinitionOf } from './index-documents.ts';
 import { type IdScan, type StoredIdRange, scanIdsByCodeUnits } from './scan-ids.ts';
-import { indexRowsAtOnceMax, scanIndexRows } from './scan-index-rows.ts';
 
 /** Most ids that a union holds in memory. If there are more, all documents are read instead, which needs no such list. */
 const unionIdsMax = 100_000;
@@ -122,14 +121,15 @@ async function* scanIndex(execution: MangoQueryExecution, { index, ranges }: Ind
   const hasIdOrder = idPlaceInIndex(index) !== undefined;
   const after = bookmark?.row && { key: bookmark.row.key, id: bookmark.id };
   const opened = await openIndex(execution, index);
-  const first = Math.min(request.skip + request.limit, indexRowsAtOnceMax);
+  const rowsAtFirst = request.skip + request.limit;
   const isSkipped = await skippedByKey(execution, index.fields);
-  for await (const { id, key } of scanIndexRows(opened, { ranges, descending: wanted.descending, after, first })) {
-    counts.keys += 1;
-    yield (await isSkipped(id, key))
-      ? undefined
-      : await readCandidateById(execution, id, { id, row: { design, name, key }, hasIdOrder });
-  }
+  for await (const rows of opened.scan({ ranges, descending: wanted.descending, after, rowsAtFirst }))
+    for (const { id, key } of rows) {
+      counts.keys += 1;
+      yield (await isSkipped(id, key))
+        ? undefined
+        : await readCandidateById(execution, id, { id, row: { design, name, key }, hasIdOrder });
+    }
 }
 
 /** Whether a key shows that its document is left out: it does not match, or it is one of those that are skipped. */
@@ -144,26 +144,14 @@ async function skippedByKey({ request: { selector }, skipping }: MangoQueryExecu
 
 /** Yields documents by id, in the same order as a read of all documents. */
 async function* scanUnion(execution: MangoQueryExecution, scans: readonly IndexScan[]): CandidateScan {
-  const { counts, request } = execution;
+  const { request } = execution;
   const { descending } = request.wanted;
   const after = request.bookmark?.id;
   const ids = new Set<string>();
-  for (const { index, ranges } of scans) {
-    const opened = await openIndex(execution, index);
-    for await (const { id } of scanIndexRows(opened, {
-      ranges,
-      descending: false,
-      after: undefined,
-      first: indexRowsAtOnceMax,
-    })) {
-      counts.keys += 1;
-      ids.add(id);
-      if (ids.size > unionIdsMax) {
-        yield* scanById(execution, allIds);
-        return;
-      }
-      yield undefined;
-    }
+  for await (const rows of rowsOfUnion(execution, scans)) {
+    for (const { id } of rows) ids.add(id);
+    if (ids.size > unionIdsMax) return yield* scanById(execution, allIds);
+    yield undefined;
   }
   const sign = descending ? -1 : 1;
   const inOrder = [...ids].sort((a, b) => sign * compareCodeUnits(a, b));
@@ -171,6 +159,24 @@ async function* scanUnion(execution: MangoQueryExecution, scans: readonly IndexS
     const isAfterBookmark = after === undefined || sign * compareCodeUnits(id, after) > 0;
     yield isAfterBookmark ? await readCandidateById(execution, id, { id }) : undefined;
   }
+}
+
+/** Each index shows a moment of its own. A document that moves between two of them may be in neither, so changed ones count too. */
+async function* rowsOfUnion(
+  execution: MangoQueryExecution,
+  scans: readonly IndexScan[],
+): AsyncGenerator<readonly { readonly id: string }[]> {
+  const { counts, database } = execution;
+  const since = database.currentSequence();
+  for (const { index, ranges } of scans) {
+    const opened = await openIndex(execution, index);
+    for await (const rows of opened.scan({ ranges, descending: false, rowsAtFirst: unionIdsMax })) {
+      counts.keys += rows.length;
+      yield rows;
+    }
+  }
+  if (database.currentSequence() === since) return;
+  for await (const { rows } of database.changes({ since })) yield rows.filter(({ id }) => !id.startsWith('_design/'));
 }
 
 /** @throws TercetError the error that keeps the index from being built */

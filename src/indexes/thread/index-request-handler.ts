@@ -126,6 +126,8 @@ export class IndexThreadDispatcher {
       }
       case 'rows':
         return this.#pages.rows(this.#indexOf(request.index).rows, request);
+      case 'scan':
+        return this.#pages.scan(this.#indexOf(request.index).rows, request);
       case 'groups': {
         const reducer = this.#reducer(request.index, request.reduce, reportProgress);
         return this.#pages.groups(this.#indexOf(request.index).rows, request, reducer);

@@ -19,7 +19,9 @@ const pageItemsMax = 2_000;
 
 interface Cursor {
   readonly index: number;
+  /** Undefined is no item, but lets the page end when its time is over. */
   readonly items: AsyncIterator<unknown>;
+  readonly itemsMax?: number;
 }
 
 export class IndexQueryPager {
@@ -55,6 +57,13 @@ export class IndexQueryPager {
     return this.#page({ index, items: formattedRows() });
   }
 
+  scan(
+    rows: IndexRowStore<unknown>,
+    { index, query }: IndexThreadRequestOf<'scan'>,
+  ): Promise<IndexResultPage<unknown>> {
+    return this.#page({ index, items: rows.rowsOfRanges(query), itemsMax: query.rowsAtFirst });
+  }
+
   groups(
     rows: IndexRowStore<unknown>,
     { index, level, query }: IndexThreadRequestOf<'groups'>,
@@ -85,18 +94,21 @@ export class IndexQueryPager {
 
   async #page(cursor: Cursor): Promise<IndexResultPage<unknown>> {
     const { items } = cursor;
+    const itemsMax = Math.min(cursor.itemsMax ?? pageItemsMax, pageItemsMax);
     const page: unknown[] = [];
     const endsAt = performance.now() + indexTimeSliceMs;
     let bytes = 0;
-    while (bytes < pageBytes && page.length < pageItemsMax) {
+    while (bytes < pageBytes && page.length < itemsMax) {
       const { done, value } = await items.next();
       if (done === true) return { items: page, cursor: undefined };
-      page.push(value);
-      bytes += typeof value === 'string' ? value.length : JSON.stringify(value).length;
+      if (value !== undefined) {
+        page.push(value);
+        bytes += typeof value === 'string' ? value.length : JSON.stringify(value).length;
+      }
       if (performance.now() > endsAt) break;
     }
     this.#lastCursor += 1;
-    this.#cursors.set(this.#lastCursor, cursor);
+    this.#cursors.set(this.#lastCursor, { ...cursor, itemsMax: itemsMax * 4 });
     return { items: page, cursor: this.#lastCursor };
   }
 }

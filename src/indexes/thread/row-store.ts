@@ -14,6 +14,7 @@
 import type { ViewReducer } from '../../query/built-in-reduces.ts';
 import { compareCollatedWithTieBreak } from '../../query/collation.ts';
 import type { SortKeyEncoder } from '../../query/sort-key.ts';
+import type { IndexScanQuery } from '../../services/indexes.ts';
 import type { IndexLevelDb } from '../../store/index-leveldb.ts';
 import type { LevelDbSnapshot } from '../../store/leveldb-cursor.ts';
 import type { StoreOperation } from '../../store/store.ts';
@@ -152,6 +153,31 @@ export class IndexRowStore<Header> {
   ): AsyncIterable<string> {
     const rest = skip === 0 ? range : await this.#rangeAfterSkip(range, { descending, skip });
     for await (const [, text] of this.#scan(rest, descending)) yield text;
+  }
+
+  /** The texts of rows as of the first read, and undefined after each range, because many may be empty. */
+  async *rowsOfRanges({ after, descending, ranges, rowsAtFirst }: IndexScanQuery): AsyncGenerator<string | undefined> {
+    const [snapshot, header] = [this.#level.openSnapshot(this.keys.rows), this.#header];
+    try {
+      for (const { high, low } of descending ? ranges.toReversed() : ranges) {
+        const [start, end] = (descending ? [high, low] : [low, high]).map((key) => ({ key, isPrefix: true }));
+        const rangeAfter = (row: typeof after) =>
+          this.keys.rangeOf({ after: row, descending, end, inclusiveEnd: true, start });
+        // The cache shows the present rows, and each change of rows replaces the header.
+        const cached =
+          this.#header === header
+            ? await this.shortPage(rangeAfter(after), { descending, limit: rowsAtFirst })
+            : undefined;
+        yield* cached ?? [];
+        if (cached === undefined || cached.length === rowsAtFirst) {
+          const rest = rangeAfter(cached === undefined ? after : JSON.parse(cached.at(-1)!));
+          for await (const [, text] of this.#scan(rest, descending, snapshot)) yield text;
+        }
+        yield undefined;
+      }
+    } finally {
+      this.#level.closeSnapshot(snapshot);
+    }
   }
 
   /**

@@ -43,7 +43,7 @@ async function saveNotes(world: World, random: SeededRandom, database: Database)
   const save = (id: string, own: SeededRandom) =>
     readAndWrite(world, own, { database, id, kind: 'edit', person: 'anna' }, (calls, read, write) => {
       tokens.push(write.token);
-      return calls.put({ ...editOf(own, read, write), drawing: own.hex(noteBytes / 2) });
+      return calls.put(editOf(own, { ...read, drawing: own.hex(noteBytes / 2) }, write));
     });
   await Promise.all(noteIds.map((id) => save(id, random.fork(random.hex(4)))));
   return tokens;
