@@ -89,6 +89,23 @@ test.each([false, true])('a union of indexes has the order of a scan, with desce
   expect(await findAllPages(request)).toEqual(scan(request.selector, isDescending));
 });
 
+test('the pages after a bookmark of 0.5.0 keep its order of bytes, with a union of indexes too', async () => {
+  const union = { $or: [{ a: 1 }, { b: 2 }] };
+  const property = fc.asyncProperty(query, fc.constantFrom(...ids), fc.nat(4), async (drawn, last, kind) => {
+    const { isDescending, limit } = drawn;
+    const selector = kind === 0 ? union : drawn.selector;
+    const compare = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b)) * (isDescending ? -1 : 1);
+    const bookmark = Buffer.from(JSON.stringify([last])).toString('base64url');
+    const found = await findAllPages({ selector, sort: sortOf(isDescending), limit, bookmark });
+    expect(found).toEqual(
+      scan(selector)
+        .filter((id) => compare(id, last) > 0)
+        .sort(compare),
+    );
+  });
+  await fc.assert(property, { numRuns: 60, endOnFailure: true });
+});
+
 test('a client that asks for the ids above its last one gets each id once', async () => {
   const seen: string[] = [];
   for (let pages = 0; pages <= ids.length / 25; pages++) {

@@ -11,11 +11,11 @@ export interface PaginationBookmark {
   readonly id: string;
   /** Its row, if an index was read. Undefined: documents were read by id. */
   readonly row?: { readonly design: string; readonly name: string; readonly key: readonly unknown[] };
-  /** Whether that index has the field `_id`, and sorts it by code units. */
+  /** Whether the page had ids by code units. In an index that concerns only the field `_id`. */
   readonly hasIdOrder?: boolean;
 }
 
-/** Follows the JSON of a bookmark with `hasIdOrder`. Releases before 0.6.0 ignore white space, and would refuse a fifth part. */
+/** Follows the JSON of a bookmark with `hasIdOrder`. Releases before 0.6.0 ignore white space, and would refuse a further part. */
 const idOrderSuffix = ' ';
 
 export function encodePaginationBookmark({ hasIdOrder, id, row }: PaginationBookmark): string {
@@ -29,12 +29,13 @@ export function decodePaginationBookmark(value: unknown): PaginationBookmark | u
   const text = typeof value === 'string' ? Buffer.from(value, 'base64url').toString() : '';
   const parts = partsOf(text);
   const [id, design, name, key] = parts;
-  if (typeof id === 'string' && parts.length === 1) return { id };
+  const hasIdOrder = text.endsWith(idOrderSuffix);
+  if (typeof id === 'string' && parts.length === 1) return { id, hasIdOrder };
   const isRow = typeof design === 'string' && typeof name === 'string' && Array.isArray(key);
   if (typeof id !== 'string' || !isRow || parts.length !== 4) {
     throw failure('invalid_bookmark', `Invalid bookmark value: ${formatValueForError(value)}`);
   }
-  return { id, row: { design, name, key }, hasIdOrder: text.endsWith(idOrderSuffix) };
+  return { id, row: { design, name, key }, hasIdOrder };
 }
 
 function partsOf(text: string): readonly unknown[] {

@@ -11,11 +11,13 @@ export async function chooseQueryPlan(
   exchange: HttpExchange,
   database: string,
   request: MangoFindRequest,
-  indexes: readonly MangoIndex[],
+  stored: readonly MangoIndex[],
 ): Promise<QueryPlan> {
   const { allowFallback, bookmark, selector, wanted } = request;
+  const collatesIds = stored.some(({ fields }) => fields.includes('_id')) && !sortsIdsByCodeUnits(exchange, request);
+  const indexes = collatesIds ? stored.map((index) => ({ ...index, collatesIds })) : stored;
   if (bookmark !== undefined) return planForBookmark(request, indexes);
-  const plan = await selector.plan(wanted, inOrderOfAllMembers(exchange, indexes));
+  const plan = await selector.plan(wanted, indexes);
   if (plan === undefined) throw await missingSortIndexError(database, request);
   if (allowFallback || plan.kind === 'nothing') return plan;
   if (wanted.useIndex !== undefined && !planUsesNamedIndex(plan, wanted.useIndex)) {
@@ -28,15 +30,11 @@ export async function chooseQueryPlan(
   return plan;
 }
 
-/** The next page may come from another member, and one before 0.6.0 can continue only among collated ids. */
-function inOrderOfAllMembers(
-  { services: { cluster } }: HttpExchange,
-  indexes: readonly MangoIndex[],
-): readonly MangoIndex[] {
-  if (cluster === undefined || !indexes.some(({ fields }) => fields.includes('_id'))) return indexes;
-  const releases = cluster.status().members.map(({ name }) => cluster.releaseOf(name));
-  const collatesIds = releases.some((release) => release !== undefined && isEarlierRelease(release, '0.6.0'));
-  return indexes.map((index) => ({ ...index, collatesIds }));
+/** A further page keeps the order of its bookmark. It may come from another member, and one before 0.6.0 lacks this order. */
+export function sortsIdsByCodeUnits({ services: { cluster } }: HttpExchange, { bookmark }: MangoFindRequest): boolean {
+  if (bookmark !== undefined) return bookmark.hasIdOrder === true;
+  const releases = cluster?.status().members.map(({ name }) => cluster.releaseOf(name)) ?? [];
+  return !releases.some((release) => release !== undefined && isEarlierRelease(release, '0.6.0'));
 }
 
 /** A further page keeps the order of the previous one, even if another index would be chosen by now. */
@@ -53,9 +51,7 @@ async function planForBookmark(
   } else {
     const plan = await selector.plan(
       { ...wanted, useIndex: row },
-      indexes
-        .filter((index) => matchesIndexName(index, row))
-        .map((index) => ({ ...index, collatesIds: !bookmark?.hasIdOrder })),
+      indexes.filter((index) => matchesIndexName(index, row)),
     );
     if (plan?.kind === 'index' || plan?.kind === 'nothing') return plan;
   }

@@ -13,9 +13,10 @@ import { type IndexScan, idPlaceInIndex, type MangoIndex, type QueryPlan } from 
 import type { IndexSnapshot } from '../../services/indexes.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import type { PaginationBookmark } from './bookmark.ts';
+import { sortsIdsByCodeUnits } from './choose-plan.ts';
 import type { MangoFindRequest } from './find-request.ts';
 import { cachedIndexDefinitionsOf, mangoIndexDefinitionOf } from './index-documents.ts';
-import { type IdScan, type StoredIdRange, scanIdsByCodeUnits } from './scan-ids.ts';
+import { compareStoredIds, type IdScan, type StoredIdRange, scanIdsByBytes, scanIdsByCodeUnits } from './scan-ids.ts';
 
 /** Most ids that a union holds in memory. If there are more, all documents are read instead, which needs no such list. */
 const unionIdsMax = 100_000;
@@ -74,7 +75,7 @@ function candidates(execution: MangoQueryExecution, plan: QueryPlan): CandidateS
 // --- by id
 
 async function* scanById(execution: MangoQueryExecution, ids: FieldValueIntervals): CandidateScan {
-  const { counts, database, request } = execution;
+  const { counts, database, exchange, request } = execution;
   const { descending } = request.wanted;
   const after = request.bookmark?.id;
   const isSkipped = await skippedByKey(execution, []);
@@ -83,16 +84,19 @@ async function* scanById(execution: MangoQueryExecution, ids: FieldValueInterval
     const ends = { ...(startKey !== undefined && { startKey }), ...(endKey !== undefined && { endKey }) };
     return database.allDocuments({ ...ends, descending, conflicts: request.conflicts, includeDocuments: true });
   };
-  for (const interval of descending ? ids.toReversed() : ids) {
-    const scan = idScanOf(interval, descending, after);
-    if (scan === undefined) continue;
-    for await (const rows of scanIdsByCodeUnits(read, scan)) {
-      if (rows.length === 0) yield undefined;
-      for (const { document, id } of rows) {
-        const isWanted = document !== undefined && !id.startsWith('_design/') && id !== after;
-        if (isWanted) counts.keys += 1;
-        yield isWanted && !(await isSkipped(id, [])) ? await found(execution, document, { id }) : undefined;
-      }
+  const hasIdOrder = sortsIdsByCodeUnits(exchange, request);
+  const scansFrom = (id?: string) =>
+    (descending ? ids.toReversed() : ids).flatMap((interval) => idScanOf(interval, descending, id) ?? []);
+  async function* chunks() {
+    if (hasIdOrder) for (const scan of scansFrom(after)) yield* scanIdsByCodeUnits(read, scan);
+    else yield* scanIdsByBytes(read, scansFrom(), after);
+  }
+  for await (const rows of chunks()) {
+    if (rows.length === 0) yield undefined;
+    for (const { document, id } of rows) {
+      const isWanted = document !== undefined && !id.startsWith('_design/') && id !== after;
+      if (isWanted) counts.keys += 1;
+      yield isWanted && !(await isSkipped(id, [])) ? await found(execution, document, { id, hasIdOrder }) : undefined;
     }
   }
 }
@@ -144,7 +148,7 @@ async function skippedByKey({ request: { selector }, skipping }: MangoQueryExecu
 
 /** Yields documents by id, in the same order as a read of all documents. */
 async function* scanUnion(execution: MangoQueryExecution, scans: readonly IndexScan[]): CandidateScan {
-  const { request } = execution;
+  const { exchange, request } = execution;
   const { descending } = request.wanted;
   const after = request.bookmark?.id;
   const ids = new Set<string>();
@@ -153,11 +157,13 @@ async function* scanUnion(execution: MangoQueryExecution, scans: readonly IndexS
     if (ids.size > unionIdsMax) return yield* scanById(execution, allIds);
     yield undefined;
   }
+  const hasIdOrder = sortsIdsByCodeUnits(exchange, request);
+  const compare = hasIdOrder ? compareCodeUnits : compareStoredIds;
   const sign = descending ? -1 : 1;
-  const inOrder = [...ids].sort((a, b) => sign * compareCodeUnits(a, b));
+  const inOrder = [...ids].sort((a, b) => sign * compare(a, b));
   for (const id of inOrder) {
-    const isAfterBookmark = after === undefined || sign * compareCodeUnits(id, after) > 0;
-    yield isAfterBookmark ? await readCandidateById(execution, id, { id }) : undefined;
+    const isAfterBookmark = after === undefined || sign * compare(id, after) > 0;
+    yield isAfterBookmark ? await readCandidateById(execution, id, { id, hasIdOrder }) : undefined;
   }
 }
 

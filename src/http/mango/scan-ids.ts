@@ -52,8 +52,7 @@ export async function* scanIdsByCodeUnits<Found extends Row>(
     rows
       .filter(({ id }) => id >= low && (high === undefined || id <= high))
       .sort((a, b) => (a.id < b.id === descending ? 1 : -1));
-  // UTF-8 has no lone surrogates, so such an end moves outwards.
-  const ends = { low: low.replace(loneSurrogateToEnd, ''), high: high?.replace(loneSurrogateToEnd, firstHigh) };
+  const ends = wellFormedEnds({ low, high });
   const shared = commonPrefix(ends.low, ends.high ?? '');
   // The last part is the next one to read.
   const waiting: Part[] = [{ from: shared, to: endOfPrefix(shared), depth: shared.length }];
@@ -80,6 +79,38 @@ export async function* scanIdsByCodeUnits<Found extends Row>(
     const range = rangeBetween(part, ends);
     if (range !== undefined) yield* readPart(part, range);
   }
+}
+
+/**
+ * Reads in the order of the store, in which releases before 0.6.0 make and continue bookmarks. It gives whole groups, and so may
+ * give ids beyond the ends. @param scans in the order of reading
+ */
+export async function* scanIdsByBytes<Found extends Row>(
+  read: (range: StoredIdRange) => AsyncIterable<readonly Found[]>,
+  scans: readonly IdScan[],
+  after: string | undefined,
+): AsyncGenerator<readonly Found[]> {
+  let last = after;
+  for (const scan of scans) {
+    let { from, to } = rangeBetween({ from: '', to: undefined, depth: 0 }, wellFormedEnds(scan))!;
+    if (last !== undefined && scan.descending && (to === undefined || isStoredBefore(last, to))) to = last;
+    if (last !== undefined && !scan.descending && !isStoredBefore(last, from)) from = `${last}\0`;
+    if (to !== undefined && !isStoredBefore(from, to)) continue;
+    for await (const chunk of read({ from, to })) {
+      const rows = chunk.filter(({ id }) => id !== to);
+      last = rows.at(-1)?.id ?? last;
+      yield rows;
+    }
+  }
+}
+
+export function compareStoredIds(a: string, b: string): number {
+  return Buffer.compare(Buffer.from(a), Buffer.from(b));
+}
+
+/** UTF-8 has no lone surrogates, so such an end moves outwards. */
+function wellFormedEnds({ high, low }: Pick<IdScan, 'low' | 'high'>) {
+  return { low: low.replace(loneSurrogateToEnd, ''), high: high?.replace(loneSurrogateToEnd, firstHigh) };
 }
 
 /** The prefix of the first group that has this id, from `depth` on. */
@@ -112,7 +143,7 @@ function rangeBetween(part: Part, { high, low }: Pick<IdScan, 'low' | 'high'>): 
 }
 
 function isStoredBefore(a: string, b: string): boolean {
-  return Buffer.compare(Buffer.from(a), Buffer.from(b)) < 0;
+  return compareStoredIds(a, b) < 0;
 }
 
 /** The first text in the store's order behind all that begin with the prefix. Undefined: there is none. */
