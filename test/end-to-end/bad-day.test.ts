@@ -63,7 +63,7 @@ test('a restore goes back to the minute before a bad deploy, and a device follow
   const counts = /orders: 100 brought back.*; 1,000 set back.*; 1 deleted.*; 100 there already/;
   expect(await tercet(...words, '--dry-run')).toMatch(counts);
   const said = await tercet(...words);
-  for (const part of ['local time in Asia/Seoul', `the point of ${before}`, counts, 'To undo'])
+  for (const part of ['local time in Asia/Seoul', `the point of ${before}`, counts, 'To undo', 'with new keys'])
     expect(said).toMatch(part);
   expect(await totals(orders)).toBe(good);
   await expect.poll(() => totals(device.database<Order>('orders')), soon).toBe(good);

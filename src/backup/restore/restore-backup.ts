@@ -61,7 +61,10 @@ export async function restoreBackup(
   const guard = new RestoreDamageGuard(backup.damage, 'none');
   const context = { file, guard, node, report, journal, options, backupTimeMs: Date.parse(backup.header.made_at) };
   await refuseNeededDamage(backup.damage, { restored, overwritten }, context);
-  if (overwritten.length > 0 || (overwrites && ids !== undefined)) progress.print(options.undoAdvice);
+  if (overwritten.length > 0 || (overwrites && ids !== undefined)) {
+    progress.print(options.undoAdvice);
+    progress.print('The idempotency keys of undone writes stay used, so replay such writes with new keys.');
+  }
   const restoreAll = async () => {
     if (restored.length > 1 && restored.includes(templatesDatabaseName)) await restoreUserTemplate(context);
     for (const round of orderInRounds(restored)) await restoreDatabases(round, context);
