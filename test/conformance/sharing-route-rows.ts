@@ -126,6 +126,7 @@ const absent: readonly Row[] = [
 
 const writes: readonly Row[] = [
   ['PUT /db/_local/new', 'read', 201, empty],
+  ['PUT /db/_local/tercet-refused-0', 'write', 201, empty],
   ['DELETE /db/_local/deleted', 'read', 200],
   ['POST /db/_bulk_docs', 'read', 201, body({ docs: [{ _id: '_local/row' }] })],
   ['POST /db/_may_write', 'write', 200, body({ doc: {} })],

@@ -15,9 +15,11 @@ import { failure, type TercetError } from '../../errors/errors.ts';
 import type { DocumentEdit } from '../model.ts';
 import type { WriteBatch } from './write-batch.ts';
 
+export const retryFenceIdPrefix = '_local/tercet-refused-';
+
 /** For an edit with an idempotency key. All edits of a request have the same fence. */
 export function retryFenceIdOf({ idempotencyKey, requestKey = idempotencyKey }: DocumentEdit): string {
-  return `_local/tercet-refused-${requestKey}`;
+  return `${retryFenceIdPrefix}${requestKey}`;
 }
 
 export function hasRetryFence(batch: WriteBatch, edit: DocumentEdit): boolean {

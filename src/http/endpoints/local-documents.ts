@@ -8,6 +8,7 @@
 
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
+import { retryFenceIdPrefix } from '../../database/writing/retry-fence.ts';
 import { renderDocument } from '../../document/document.ts';
 import { type JsonObject, keysInSourceOrder } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
@@ -116,6 +117,8 @@ export async function authorizeAndWriteLocalDocument(
   const { deleted, id, named } = write;
   const limit = 'readerLocalBytesMax';
   const isOfReader = isReadOnlyUser(exchange, database);
+  if (isOfReader && id.startsWith(retryFenceIdPrefix))
+    throw failure('forbidden', 'This local document decides whether a write happens, so a reader may not change it.');
   if (write.body.length > limits[limit] && isOfReader)
     throw failure('too_large', `A reader's local document has at most ${limits[limit]} bytes (${limit}).`, { limit });
   const checkpoints = roamingClients(exchange);
