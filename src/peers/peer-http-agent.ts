@@ -8,6 +8,9 @@ import type { Duplex } from 'node:stream';
 import { ChecksummedSocket } from './checksummed-socket.ts';
 import { dialPeerForHttp, type PeerDialOptions } from './peer-dial.ts';
 
+/** The peer has answered the handshake with a refusal, whose reason is the message. */
+export class PeerRefusalError extends Error {}
+
 export class PeerHttpAgent extends Agent {
   readonly #dialOptions: () => PeerDialOptions;
   readonly #onDamage: (error: Error) => void;
@@ -24,7 +27,8 @@ export class PeerHttpAgent extends Agent {
   override createConnection(_: ClientRequestArgs, done: (error: Error | null, socket?: Duplex) => void): undefined {
     const cancel = dialPeerForHttp(this.#dialOptions(), (outcome) => {
       this.#dials.delete(abort);
-      if (outcome.kind !== 'open') return done(new Error(outcome.reason));
+      if (outcome.kind === 'refused') return done(new PeerRefusalError(outcome.reason));
+      if (outcome.kind === 'unreachable') return done(new Error(outcome.reason));
       const { checksums, head, socket } = outcome;
       if (checksums !== undefined)
         return done(null, new ChecksummedSocket({ checksums, head, socket, onDamage: this.#onDamage }));

@@ -64,13 +64,17 @@ test("a wall clock that jumps by hours under load, the leader's or a follower's,
     // What it takes to the leader as a whole goes by a proof with a time: nobody's password is wrong.
     const now = (await agreedLeader(cluster.nodes)).leader;
     const asked = now === follower ? leader : follower;
-    const passedOn = await ask('POST', `${asked.url}/ledger/_bulk_docs`, { docs: [{}] });
-    expect([passedOn?.status, passedOn?.headers.get('tercet-write')]).toEqual([503, 'did_not_happen']);
-    expect(passedOn?.json.reason).toContain('The clocks of the two nodes differ');
+    // Of so many at once, some find no open connection, and are refused in the handshake of a new one.
+    const requests = Array.from({ length: 32 }, () => ask('POST', `${asked.url}/ledger/_bulk_docs`, { docs: [{}] }));
+    for (const passedOn of await Promise.all(requests)) {
+      expect([passedOn?.status, passedOn?.headers.get('tercet-write')]).toEqual([503, 'did_not_happen']);
+      expect(passedOn?.json.reason).toContain('The clocks of the two nodes differ');
+    }
     await jump(follower, -7);
     clocks.set(follower, 0);
     await untilStatus(201, 'POST', `${follower.url}/ledger/_bulk_docs`, { docs: [{}] });
   } finally {
+    for (const node of cluster.nodes) clocks.set(node, 0);
     await load.stop();
   }
   await checkRound(cluster.nodes, load);
