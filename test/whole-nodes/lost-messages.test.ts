@@ -103,3 +103,15 @@ it.each(Object.entries(events))('all nodes are ready and well after %s, although
     expect(world.story.join()).not.toContain('stops waiting for its peers');
   }),
 );
+
+it('forwards to the owners of a leaderless database, although their heartbeats come a moment after the request', () =>
+  expectToHoldOn([undefined, undefined, undefined], async (world) => {
+    await world.insist('admin', 'PUT /carts?strategy=leaderless&n=2');
+    await Operator.of(world).untilCalm();
+    const { owners } = (await world.insist('admin', 'GET /carts/_replication')).json;
+    const other = world.cluster.members.find(({ name }) => !owners.includes(name))!;
+    const heal = world.network.cut((_, to) => to === new URL(other.url).hostname);
+    await world.time.wait(2_000);
+    const [answer] = await Promise.all([world.ask('admin', other, 'GET /carts'), world.time.wait(20).then(heal)]);
+    expect(answer.status, textOf(answer)).toBe(200);
+  }));

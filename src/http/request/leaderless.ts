@@ -15,6 +15,7 @@ import type { Database } from '../../database/database.ts';
 import type { QuorumWriteReceipt, RequestedQuorum } from '../../database/writing/write-path.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
 import type { SessionPosition } from '../../replication/session-positions.ts';
+import { sleepOnClock } from '../../runtime/sleep.ts';
 import type { LeaderlessPlacement, LeaderlessServices, QuorumReadResult } from '../../services/leaderless-services.ts';
 import type { ClusterServices } from '../../services/node-services.ts';
 import {
@@ -273,6 +274,9 @@ function idOfDocumentRead({ method, segments }: HttpExchange): string | undefine
 
 // --- elsewhere
 
+/** A node that was paused for a second suspects all its peers, until it has read the heartbeats that came meanwhile. */
+const unreadHeartbeatsWaitMs = 250;
+
 /** Takes the request to an owner, and to the next one as long as it was certainly not begun. */
 async function forwardToOwner(
   exchange: HttpExchange,
@@ -284,9 +288,10 @@ async function forwardToOwner(
   if (forwarder === undefined) throw refusal();
   // This error makes the node that has forwarded the request ask the next owner.
   if (exchange.header(forwardedByNodeHeader) !== undefined) throw failure('not_leader', refusal().reason);
-  const reachable = leaderless.reachableOwners(name);
   const isRepeatable = await bufferSmallRequestBody(exchange);
-  for (const owner of reachable) {
+  if (leaderless.reachableOwners(name).length === 0)
+    await sleepOnClock(exchange.services.clock, unreadHeartbeatsWaitMs);
+  for (const owner of leaderless.reachableOwners(name)) {
     const url = exchange.services.node.peers.find((peer) => peer.name === owner)?.url;
     if (url === undefined) continue;
     const forwarded = await forwarder.forward(exchange, { name: owner, url }, 'always');
