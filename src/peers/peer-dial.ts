@@ -53,7 +53,14 @@ export type PeerDialOutcome =
       readonly checksums: BlockChecksums | undefined;
     }
   /** The peer answered and refused. Unless the refusal `isPassing`, further attempts fail until a person changes something. */
-  | { readonly kind: 'refused'; readonly reason: string; readonly isTooOld?: boolean; readonly isPassing?: true }
+  | {
+      readonly kind: 'refused';
+      readonly reason: string;
+      readonly isTooOld?: boolean;
+      readonly isPassing?: true;
+      /** The peer does not accept the proof, because the clocks or the secrets differ. */
+      readonly isUnproven?: true;
+    }
   | { readonly kind: 'unreachable'; readonly reason: string };
 
 /**
@@ -118,6 +125,7 @@ function offer(
         reason: isTooOld ? explainPeerTooOld(handshake.to) : `${response.statusCode}: ${reason}`,
         isTooOld,
         ...(error === peerJustStartedErrorCode && { isPassing: true }),
+        ...(error === 'unauthorized' && { isUnproven: true }),
       }),
     );
   });

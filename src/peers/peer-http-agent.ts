@@ -5,11 +5,9 @@
 
 import { Agent, type ClientRequestArgs } from 'node:http';
 import type { Duplex } from 'node:stream';
+import { failure } from '../errors/errors.ts';
 import { ChecksummedSocket } from './checksummed-socket.ts';
 import { dialPeerForHttp, type PeerDialOptions } from './peer-dial.ts';
-
-/** The peer has answered the handshake with a refusal, whose reason is the message. */
-export class PeerRefusalError extends Error {}
 
 export class PeerHttpAgent extends Agent {
   readonly #dialOptions: () => PeerDialOptions;
@@ -27,8 +25,10 @@ export class PeerHttpAgent extends Agent {
   override createConnection(_: ClientRequestArgs, done: (error: Error | null, socket?: Duplex) => void): undefined {
     const cancel = dialPeerForHttp(this.#dialOptions(), (outcome) => {
       this.#dials.delete(abort);
-      if (outcome.kind === 'refused') return done(new PeerRefusalError(outcome.reason));
-      if (outcome.kind === 'unreachable') return done(new Error(outcome.reason));
+      // Another try would not help, so the client hears the cause at once, as it does on an open connection.
+      if (outcome.kind === 'refused' && outcome.isUnproven)
+        return done(failure('service_unavailable', `A peer has refused this node with ${outcome.reason}`));
+      if (outcome.kind !== 'open') return done(new Error(outcome.reason));
       const { checksums, head, socket } = outcome;
       if (checksums !== undefined)
         return done(null, new ChecksummedSocket({ checksums, head, socket, onDamage: this.#onDamage }));

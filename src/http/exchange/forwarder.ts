@@ -31,7 +31,6 @@ import { formatOnBehalfOfHeader, onBehalfOfHeader } from '../../access/on-behalf
 import type { PeerNode } from '../../config/config.ts';
 import { strategySwitchedError } from '../../database/write-gate.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import { PeerRefusalError } from '../../peers/peer-http-agent.ts';
 import { relayedCachePolicy } from '../../runtime/cache-control.ts';
 import { sharedDnsLookup } from '../../runtime/dns-lookups.ts';
 import { peerAuthProofHeader, secondSignatureHeader } from '../../runtime/peer-proof-headers.ts';
@@ -260,7 +259,7 @@ function relay(
       if (cause === clientDisconnectedError || exchange.response.destroyed) reject(clientDisconnectedError);
       else if (cause instanceof TercetError) reject(cause);
       else if (link.isConnected) reject(connectionLostError(to, outgoing));
-      else resolve(notTaken(unreachableError(to, cause)));
+      else resolve(notTaken(unreachableError(to)));
     });
   });
   if (awaitsContinue) {
@@ -345,9 +344,8 @@ async function pipeResponse(exchange: HttpExchange, reply: IncomingMessage): Pro
   }
 }
 
-function unreachableError(to: PeerNode, cause: Error): TercetError {
-  const why = cause instanceof PeerRefusalError ? ` The connection was refused: ${cause.message}` : '';
-  return failure('no_leader', `${to.name} leads, and cannot be reached; the write did not happen.${why}`);
+function unreachableError(to: PeerNode): TercetError {
+  return failure('no_leader', `${to.name} leads, and cannot be reached; the write did not happen.`);
 }
 
 function connectionLostError(to: PeerNode, outgoing: ClientRequest): TercetError {
