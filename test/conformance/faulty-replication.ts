@@ -13,6 +13,7 @@ import { systemClock } from '../../src/runtime/system-clock.ts';
 import { nodePlatformOf, withNodePlatform } from '../../src/wiring/host-machine.ts';
 import { type FaultyProxy, type ProxiedRequest, startFaultyProxy } from '../faulty-proxy.ts';
 import { waitUntil } from '../waiting.ts';
+import { startProxy } from './remote-double.ts';
 import { call, contentOf, fillWithEverything, ok } from './replication-world.ts';
 
 const speed = 25;
@@ -24,10 +25,16 @@ export const fastClock: Clock = {
   after: (delayMs, callback) => systemClock.after(delayMs / speed, callback),
 };
 
-export function openFastNode(): Promise<TercetNode> {
+/**
+ * The node promises to keep an idle connection for 75 seconds, which on its clock are three. A request that reuses one just then fails.
+ * So its `url` is that of a proxy in real time, which opens a new connection for each request.
+ */
+export async function openFastNode(): Promise<TercetNode> {
   const options = { memory: true, listen: '127.0.0.1:0', logLevel: 'silent', name: 'runner' } as const;
   const clock = { ...fastClock, now: () => Math.floor(fastClock.now()) };
-  return openNode(withNodePlatform({ ...nodePlatformOf(options), clock }, options));
+  const node = await openNode(withNodePlatform({ ...nodePlatformOf(options), clock }, options));
+  const proxy = await startProxy(node.url, () => 'forward');
+  return { ...node, url: proxy.url, close: () => proxy.close().then(() => node.close()) };
 }
 
 export const anyProxyFaults = fc.record({
@@ -99,7 +106,7 @@ export async function checkFaultyReplication(servers: ReplicationServers, run: F
         return [...wantedLeaves].every(([id, leaves]) => ids.includes(id) || has.get(id) === leaves);
       };
       await waitUntil(`only [${ids}] is missing`, isDone, 40_000).catch((error: Error) => {
-        throw new Error(`${error.message}: ${JSON.stringify(row)}`);
+        throw new Error(`${error.message}: ${JSON.stringify(row)}`, { cause: error });
       });
       expect(await lacking()).toEqual(ids);
     };
