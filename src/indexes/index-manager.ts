@@ -245,8 +245,8 @@ export class IndexManager implements IndexService {
         };
         return thread.pages(database, () => ask(first));
       },
-      scan: (whole) =>
-        scanAcrossInterruptions(whole, (query) =>
+      scan: (whole, onResumed) =>
+        scanAcrossInterruptions(whole, onResumed, (query) =>
           thread.pages(database, () =>
             ask((index) => thread.request<IndexResultPage<string>>(database, { kind: 'scan', index, query })),
           ),
@@ -283,18 +283,24 @@ export class IndexManager implements IndexService {
 /** The function of any view can bring the thread down. A Mango query outlasts that, and goes on behind its last row. */
 async function* scanAcrossInterruptions(
   query: IndexScanQuery,
+  onResumed: (() => Promise<void>) | undefined,
   read: (query: IndexScanQuery) => AsyncIterable<readonly string[]>,
 ): AsyncGenerator<readonly ScannedIndexRow[]> {
   let { after } = query;
-  try {
-    for await (const texts of read(query)) {
-      const rows = texts.map((text) => JSON.parse(text) as ScannedIndexRow);
-      after = rows.at(-1) ?? after;
-      yield rows;
+  for (let isResuming = false; ; isResuming = true) {
+    const start = after;
+    try {
+      for await (const texts of read({ ...query, after })) {
+        if (isResuming) await onResumed?.();
+        isResuming = false;
+        const rows = texts.map((text) => JSON.parse(text) as ScannedIndexRow);
+        after = rows.at(-1) ?? after;
+        yield rows;
+      }
+      return;
+    } catch (error) {
+      if (after === start || !(error instanceof TercetError) || error.code !== 'service_unavailable') throw error;
     }
-  } catch (error) {
-    if (after === query.after || !(error instanceof TercetError) || error.code !== 'service_unavailable') throw error;
-    yield* scanAcrossInterruptions({ ...query, after }, read);
   }
 }
 

@@ -74,8 +74,12 @@ export interface IndexSnapshot {
   readonly sequence: string;
   /** Rows as JSON texts in the form for clients: `{"id":"a","key":2001,"value":null}`. */
   rows(query: IndexRowQuery): AsyncIterable<readonly string[]>;
-  /** All ranges of a Mango index as of one moment, so that a document whose key changes meanwhile has exactly one row. */
-  scan(query: IndexScanQuery): AsyncIterable<readonly ScannedIndexRow[]>;
+  /**
+   * All ranges of a Mango index as of one moment, so that a document whose key changes meanwhile has exactly one row. If the index
+   * thread restarts, the scan goes on behind its last row, as of a later moment.
+   * @param onResumed runs after that moment, and before its rows come
+   */
+  scan(query: IndexScanQuery, onResumed?: () => Promise<void>): AsyncIterable<readonly ScannedIndexRow[]>;
   /** The number of rows before the first row of a query. */
   offset(query: IndexRowQuery): Promise<number>;
   /**

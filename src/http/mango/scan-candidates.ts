@@ -11,6 +11,7 @@ import { documentFromIndexKey } from '../../query/mango/covering-index.ts';
 import type { FieldValueInterval, FieldValueIntervals } from '../../query/mango/intervals.ts';
 import { type IndexScan, idPlaceInIndex, type MangoIndex, type QueryPlan } from '../../query/mango/planner.ts';
 import type { IndexSnapshot } from '../../services/indexes.ts';
+import { renderDocumentForReader } from '../documents/document-response.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import type { PaginationBookmark } from './bookmark.ts';
 import { sortsIdsByCodeUnits } from './choose-plan.ts';
@@ -127,13 +128,41 @@ async function* scanIndex(execution: MangoQueryExecution, { index, ranges }: Ind
   const opened = await openIndex(execution, index);
   const rowsAtFirst = request.skip + request.limit;
   const isSkipped = await skippedByKey(execution, index.fields);
-  for await (const rows of opened.scan({ ranges, descending: wanted.descending, after, rowsAtFirst }))
+  let excluded: ReadonlySet<string> | undefined;
+  const onResumed = async () => {
+    excluded = await idsToExcludeOnResume(execution, opened.sequence);
+  };
+  for await (const rows of opened.scan({ ranges, descending: wanted.descending, after, rowsAtFirst }, onResumed))
     for (const { id, key } of rows) {
       counts.keys += 1;
-      yield (await isSkipped(id, key))
+      yield excluded?.has(id) || (await isSkipped(id, key))
         ? undefined
         : await readCandidateById(execution, id, { id, row: { design, name, key }, hasIdOrder });
     }
+}
+
+/**
+ * A scan that resumes in a newer index may meet a changed document twice, or never. One that does not match can be left out.
+ * @throws TercetError `service_unavailable` if one matches, because its place in the answer is unknown
+ */
+async function idsToExcludeOnResume(
+  { database, exchange, request: { conflicts, selector } }: MangoQueryExecution,
+  since: string,
+): Promise<ReadonlySet<string>> {
+  const ids = new Set<string>();
+  for await (const { rows } of database.changes({ since }))
+    for (const { id } of rows.filter(({ id }) => !id.startsWith('_design/'))) {
+      const [row] = database.allDocumentsByIds([id], { includeDocuments: true, conflicts });
+      if (row?.document && (await selector.matches(renderDocumentForReader(exchange, database, row.document))))
+        throw failure(
+          'service_unavailable',
+          'The query was interrupted, and a matching document has changed: ask again.',
+        );
+      ids.add(id);
+      await exchange.yieldWhileConnected();
+      exchange.mustHaveClient();
+    }
+  return ids;
 }
 
 /** Whether a key shows that its document is left out: it does not match, or it is one of those that are skipped. */
