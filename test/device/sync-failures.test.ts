@@ -213,6 +213,8 @@ describe('an edit whose attachment was replaced and compacted', () => {
       await world.node.databases.get(name).compact();
     });
     await notes.synced();
+    // The node applies the rule in the background, and until then either side may show.
+    await world.node.databases.get(name).conflictsSettled();
     expect([(await remote.get('a'))?.text, await (await remote.attachment('a', 'photo'))?.text()]).toEqual([
       text,
       'new',
