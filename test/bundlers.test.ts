@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { isLong, onlyInLongRuns } from './cases.ts';
 import { root } from './end-to-end/build.ts';
-import { onlyInLongRuns } from './tiers.ts';
 
 const packages = 'next react react-dom webpack vite zod valibot arktype typescript@5.9 @types/react @types/node@20';
 const timeMsMax = 600_000;
@@ -88,7 +88,7 @@ const files = {
 };
 
 // skip: they install more than a hundred packages.
-describe.skipIf(!process.env.TERCET_BUNDLERS)(`an app (${onlyInLongRuns})`, { timeout: timeMsMax }, () => {
+describe.skipIf(!isLong)(`an app (${onlyInLongRuns})`, { timeout: timeMsMax }, () => {
   let cwd: string;
   async function run(command: string, ...words: string[]): Promise<string> {
     const env = { ...process.env, NEXT_TELEMETRY_DISABLED: '1', NODE_ENV: undefined };

@@ -11,9 +11,9 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { readServeCommandOptions } from '../src/cli/input/serve-options.ts';
 import { resolveNodeOptions } from '../src/config/config.ts';
 import { openTestCluster } from '../src/testing.ts';
+import { isLong, onlyInLongRuns } from './cases.ts';
 import { root } from './end-to-end/build.ts';
 import { closedUrl, freePorts } from './ports.ts';
-import { onlyInLongRuns } from './tiers.ts';
 
 const execute = promisify(execFile);
 const textOf = (name: string) => readFileSync(join(root, name), 'utf8').replace(/^\s*#.*\n/gm, '');
@@ -116,7 +116,7 @@ async function build(folder: string): Promise<string> {
 const isRoot = process.getuid?.() === 0;
 
 // skip: it installs all packages, and builds the project.
-it.skipIf(!process.env.TERCET_IMAGE)(
+it.skipIf(!isLong)(
   `builds a program whose three nodes keep their data over a restart (${onlyInLongRuns})`,
   async () => {
     const folder = await mkdtemp(join(tmpdir(), 'tercet-image-'));

@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { isLong, onlyInLongRuns } from './cases.ts';
 import { root } from './end-to-end/build.ts';
 import { launchChromium } from './end-to-end/chromium.ts';
-import { onlyInLongRuns } from './tiers.ts';
 
 const site = join(root, 'dist/site');
 const origin = 'http://127.0.0.1';
@@ -16,7 +16,7 @@ const fileOf = ({ pathname }: URL) => join(site, decodeURI(pathname).replace(/\/
 const lettersOf = (text: string) => text.replace(/[^a-z]/gi, '');
 
 // skip: it installs the site's packages, and builds for three minutes.
-describe.skipIf(!process.env.TERCET_SITE)(`the site (${onlyInLongRuns})`, () => {
+describe.skipIf(!isLong)(`the site (${onlyInLongRuns})`, () => {
   let browser: Browser;
   beforeAll(async () => {
     await promisify(execFile)('npm', ['run', 'docs'], {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import { isLong, sizeOfRun } from '../../test/cases.ts';
 import {
   clientResponsesOf,
   eventsOfKind,
-  isWideSeedSearch,
   laboratorySeeds,
   nodeStatesOfRun,
 } from '../../test/support/laboratory-runs.ts';
@@ -85,7 +85,7 @@ function expectWholeRecord(run: LabRun): void {
 }
 
 describe.each(['single-leader', 'multi-leader', 'leaderless'])('random actions on five %s nodes', (strategy) => {
-  it.each(laboratorySeeds.filter((seed) => seed % (isWideSeedSearch ? 3 : 10) === 1))(
+  it.each(laboratorySeeds.filter((seed) => seed % sizeOfRun(10, 3) === 1))(
     'end with equal replicas after healing, with seed %i',
     async (seed) => {
       const story = (await loadScenario('free-play')).stories.find(({ setup }) => setup.strategy === strategy)!;
@@ -122,7 +122,7 @@ const kinds = [
   'no-order',
 ];
 
-describe.each(isWideSeedSearch ? catalog.map(({ id }) => id) : kinds)('random actions in %s', (id) => {
+describe.each(isLong ? catalog.map(({ id }) => id) : kinds)('random actions in %s', (id) => {
   it.each(laboratorySeeds.filter((seed) => seed % 10 === 1))(
     'leave the past alone, and fit into a link, with seed %i',
     async (seed) => {

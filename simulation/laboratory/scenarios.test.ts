@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
+import { isLong } from '../../test/cases.ts';
 import {
   clientResponsesOf,
   eventsOfKind,
   formatClientOutcomes,
-  isWideSeedSearch,
   laboratorySeeds,
   nodeStatesOfRun,
   playScenario,
@@ -183,7 +183,7 @@ it.each([
 ])('finds stale reads exactly if R + W ≤ N, with N = %i, R = %i and W = %i', async (n, r, w) => {
   const { stories } = await loadScenario('n-r-w');
   // The quorum of the story gets all 2,000 reads.
-  const enough = isWideSeedSearch || (n === 5 && r === 4) ? 2_000 : 200;
+  const enough = isLong || (n === 5 && r === 4) ? 2_000 : 200;
   let last = { reads: 0, stale: 0 };
   for (last of stories[0]!.survey!({ n, r, w }, n * r + w)) if (last.stale > 0 || last.reads >= enough) break;
   if (r + w <= n) expect(last.stale).toBeGreaterThan(0);

@@ -3,18 +3,19 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type axe from 'axe-core';
 import type { Page } from 'playwright-core';
+import { isLong } from '../cases.ts';
 import { root } from '../end-to-end/build.ts';
 import { desktop, phone } from './stage.ts';
 
 const axePath = createRequire(import.meta.url).resolve('axe-core/axe.min.js');
 
 /**
- * Checks the page as it is, and leaves a picture in dist/screenshots. `APPS_LOOKS=all` checks phone and desktop, light and dark.
+ * Checks the page as it is, and leaves a picture in dist/screenshots. A long run checks phone and desktop, light and dark.
  * @returns what keeps people from using it
  */
 export async function inspect(page: Page, name: string): Promise<readonly string[]> {
   if (await page.evaluate('!globalThis.axe')) await page.evaluate(`${await readFile(axePath, 'utf8')};0`);
-  if (process.env.APPS_LOOKS !== 'all') return problemsOf(page, name);
+  if (!isLong) return problemsOf(page, name);
   const problems: string[] = [];
   const former = page.viewportSize()!;
   for (const [device, size] of Object.entries({ phone, desktop })) {

@@ -19,6 +19,7 @@ import { daysBetween } from '../../examples/calendar/events/schedules.ts';
 import { segmentsOf } from '../../examples/calendar/events/segments.ts';
 import { type Changes, change, remove, type Scope, scopesOf } from '../../examples/calendar/events/series.ts';
 import { addDays, addMinutes, dayOf, movedTo } from '../../examples/calendar/events/times.ts';
+import { sizeOfRun } from '../cases.ts';
 import { MergingTestReplica } from '../support/merging-replicas.ts';
 
 const start = '2026-12-08';
@@ -207,7 +208,7 @@ test('changes on three devices end in one series with all of them, or in a quest
     fc.property(fc.constantFrom(...kinds), steps, (kind, all) => {
       ends[play(kind, all)] += 1;
     }),
-    { numRuns: Number(process.env.TERCET_MERGE_SEEDS ?? 60) },
+    { numRuns: sizeOfRun(60, 1_000) },
   );
   expect(ends.asked).toBeGreaterThan(0);
   expect(ends.joined).toBeGreaterThan(ends.asked);

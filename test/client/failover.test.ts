@@ -1,7 +1,8 @@
-/** Buyers and workers while real processes die. `CLIENT_ROUNDS=10` kills the leader in ten sales. */
+/** Buyers and workers while real processes die. A long run kills the leader in ten sales. */
 
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect } from '../../src/client/client.ts';
+import { sizeOfRun } from '../cases.ts';
 import { openHarness, type TestNode } from '../end-to-end/harness.ts';
 import { agreedLeader } from '../end-to-end/single-leader-cluster.ts';
 import { collect, upTo } from './scene.ts';
@@ -19,7 +20,7 @@ const clientAt = (first: number, deadlineMs = 60_000) =>
     { strict: true, deadlineMs },
   );
 
-it.each(upTo(Number(process.env.CLIENT_ROUNDS ?? 1)))(
+it.each(upTo(sizeOfRun(1, 10)))(
   'transacts 20 pieces to 50 buyers while the leader is killed, round %d',
   async (round) => {
     const name = `shop${round}`;

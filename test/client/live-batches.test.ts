@@ -9,6 +9,7 @@ import { readResponseLines } from '../../src/client/response-lines.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { CommitNotifyingStore } from '../../src/store/commit-notifying-store.ts';
+import { sizeOfRun } from '../cases.ts';
 import { ask } from '../conformance/node-requests.ts';
 import { collect } from './scene.ts';
 
@@ -446,6 +447,6 @@ it('keeps its laws under random edits, indexes and delays', async () => {
         expect(found[at]).toEqual(expect.arrayContaining(each.map((rows) => JSON.stringify(rows))));
       expect(feed).toEqual([...changes.values()].filter(({ seq }) => feed.some((change) => change.seq === seq)));
     }),
-    { numRuns: process.env.TERCET_LARGE === 'yes' ? 40 : 2, endOnFailure: true },
+    { numRuns: sizeOfRun(2, 40), endOnFailure: true },
   );
 }, 120_000);

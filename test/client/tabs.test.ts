@@ -5,6 +5,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/client.ts';
 import { openNode } from '../../src/node.ts';
 import { testProvider } from '../../src/testing.ts';
+import { sizeOfRun } from '../cases.ts';
 import { ask } from '../conformance/node-requests.ts';
 import { launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { serve } from './faulty-line.ts';
@@ -22,7 +23,7 @@ const program = `
   (async () => { for await (const _ of db.changes({ live: true })) seen[1]++; })();`;
 
 // A browser opens six connections to a host.
-const tabCount = process.env.TERCET_LARGE === 'yes' ? 20 : 8;
+const tabCount = sizeOfRun(8, 20);
 
 it(`lets ${tabCount} tabs wait on one connection, also when its holder closes or stands still`, async () => {
   const node = await openNode({ memory: true, listen: false, logLevel: 'error' });

@@ -1,18 +1,19 @@
 /**
  * The law of erasing a live text: no editor brings a word back that was erased, whether it stays, types or returns. An editor
- * that has come after the erasure is never turned away, and its words are stored. `TERCET_TEXT_RUNS=200` tries more stories.
+ * that has come after the erasure is never turned away, and its words are stored. A long run tries more stories.
  */
 
 import { afterEach, expect, it, vi } from 'vitest';
 import { applyUpdate, encodeStateAsUpdate } from 'yjs';
 import { SeededRandom } from '../../simulation/random.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
+import { sizeOfRun } from '../cases.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
 import { closeAll, open, openLiveDocuments, openTwo, type World } from './live-world.ts';
 
 afterEach(closeAll);
 
-const stories = Number(process.env.TERCET_TEXT_RUNS ?? 10);
+const stories = sizeOfRun(10, 200);
 const soon = { interval: 2, timeout: 5_000 };
 const limits = { pauseMs: 1, lingerMs: 60_000 };
 /** While time stands still, a page does not store what is typed. */

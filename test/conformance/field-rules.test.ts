@@ -7,6 +7,7 @@ import { connect } from '../../src/client/client.ts';
 import { connectReplicas } from '../../src/client/replicas.ts';
 import { applyDocumentEdit } from '../../src/database/writing/apply-writes.ts';
 import { revisionDigestOf } from '../../src/document/graph/revision.ts';
+import { isLong, sizeOfRun } from '../cases.ts';
 import { documentEdit, writtenRevisionOf } from '../support/memory-database.ts';
 import type { Host } from '../whole-nodes/machines/host.ts';
 import { credentialsOf } from '../whole-nodes/world.ts';
@@ -14,9 +15,8 @@ import { type Fields, ThreeNodes } from './field-rules-world.ts';
 
 PouchDB.plugin(memoryAdapter);
 
-const isLarge = process.env.TERCET_LARGE === 'yes';
-const [writers, increments] = isLarge ? [1_000, 3_000] : [20, 10];
-const timeout = isLarge ? 600_000 : 60_000;
+const [writers, increments] = isLong ? [1_000, 3_000] : [20, 10];
+const timeout = sizeOfRun(60_000, 600_000);
 const fields = { votes: 'counter', 'poll.*': 'counter', labels: 'set', title: 'conflict', '*': 'latest' };
 const lone = [undefined, undefined, undefined];
 
@@ -33,7 +33,7 @@ describe.each([
   const isSingleLeader = layout === 'single-leader';
   const law = (name: string, work: () => Promise<void>) => test(name, () => nodes.run(work), timeout);
   /** A long run tries the law in the other layouts too. */
-  const lawIn = (...usual: readonly string[]) => (isLarge || usual.includes(layout) ? law : () => {});
+  const lawIn = (...usual: readonly string[]) => (isLong || usual.includes(layout) ? law : () => {});
   const create = (card: object, settings: object = { fields }) => nodes.create({ ...replication, ...settings }, card);
   const cardsAt = (host: Host, name: string) => connect(host.url, nodes.clientOptions).database<Fields>(name);
   const vote = (card: Fields) => ({ ...card, votes: card.votes + 1 });

@@ -1,6 +1,6 @@
 /**
  * The law: only people change formats. Yjs makes that hard, because each editor removes the format marks that look
- * needless after a change has arrived. `TERCET_TEXT_RUNS=200` tries more stories.
+ * needless after a change has arrived. A long run tries more stories.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -15,12 +15,13 @@ import {
   yjsDocHasAllEditsOf,
   yjsDocToBodyFields,
 } from '../../src/document/text/shared-text.ts';
+import { sizeOfRun } from '../cases.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
 import { closeAll, open, openTwo, type World } from './live-world.ts';
 
 afterEach(closeAll);
 
-const numRuns = Number(process.env.TERCET_TEXT_RUNS ?? 10);
+const numRuns = sizeOfRun(10, 200);
 const soon = { interval: 2, timeout: 5_000 };
 const limits = { pauseMs: 1, waitMsMax: 1, beatMs: 60_000 };
 

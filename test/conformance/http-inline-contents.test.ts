@@ -4,9 +4,10 @@ import { createHash } from 'node:crypto';
 import { createConnection } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { isLong } from '../cases.ts';
 import { startTestApp, type TestApp } from './http-app.ts';
 
-const hasBucket = process.env.TERCET_BUCKET === 'yes';
+const hasBucket = isLong;
 
 const photoBytes = 900_000;
 

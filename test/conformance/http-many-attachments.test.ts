@@ -1,9 +1,10 @@
 /** Many small pieces in one request share the rounds to the disk: it costs what its bytes cost. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { isLong } from '../cases.ts';
 import { startTestApp, type TestApp } from './http-app.ts';
 
-const hasBucket = process.env.TERCET_BUCKET === 'yes';
+const hasBucket = isLong;
 
 const pieces = 200;
 /** A few for the document, a few for its contents; one for each of them would be ten times as many. */

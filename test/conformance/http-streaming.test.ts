@@ -3,9 +3,10 @@
 import { createConnection, type Socket } from 'node:net';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { isLong } from '../cases.ts';
 import { startTestApp, type TestApp } from './http-app.ts';
 
-const hasBucket = process.env.TERCET_BUCKET === 'yes';
+const hasBucket = isLong;
 
 const documents = 4_000;
 const documentBytes = 2_000;

@@ -1,15 +1,16 @@
-/** Every reader gets a text as it was sent, whichever way it came. `TERCET_TEXT_RUNS=2000` tries more stories. */
+/** Every reader gets a text as it was sent, whichever way it came. A long run tries more stories. */
 
 import { randomUUID } from 'node:crypto';
 import fc from 'fast-check';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { createEmptyYjsDoc, decodeStoredYjsState, yjsDocToBodyFields } from '../../src/document/text/shared-text.ts';
+import { sizeOfRun } from '../cases.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
 import { closeAll, open, openLiveDocuments, openTwo, type World } from './live-world.ts';
 
 afterEach(closeAll);
 
-const numRuns = Number(process.env.TERCET_TEXT_RUNS ?? 20);
+const numRuns = sizeOfRun(20, 200);
 const timeout = 60_000 + numRuns * 1_000;
 const soon = { interval: 2, timeout: 5_000 };
 const limits = { pauseMs: 1, beatMs: 60_000 };

@@ -12,13 +12,13 @@ import { openNode, type TercetNode } from '../../src/node.ts';
 import { peerMessageRegistry } from '../../src/peers/messages.ts';
 import { PeerLink } from '../../src/peers/peer-link.ts';
 import { forEachConcurrently } from '../../src/runtime/bounded-concurrency.ts';
-import { casesOfRun } from '../cases.ts';
+import { casesOfRun, sizeOfRun } from '../cases.ts';
 import { freePorts } from '../ports.ts';
 
 const waitOptions = { timeout: 40_000, interval: 20 };
 const strategies = ['single-leader', 'multi-leader', 'leaderless'];
 const perStrategy = 20;
-const returningPerStrategy = process.env.TERCET_LARGE === 'yes' ? 2_000 : 30;
+const returningPerStrategy = sizeOfRun(30, 2_000);
 const design = {
   validate_doc_update: 'function (doc) { if (doc.bad) throw { forbidden: "bad" }; }',
   views: { all: { map: 'function (doc) { emit(doc._id); }' } },

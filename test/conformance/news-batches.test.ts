@@ -3,7 +3,7 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
-import { casesOfRun } from '../cases.ts';
+import { casesOfRun, sizeOfRun } from '../cases.ts';
 import { admin, ModelDevice, subscribe } from './news-subscriber.ts';
 import { ask } from './node-requests.ts';
 
@@ -138,7 +138,7 @@ test.each(
       for (const { close } of followers) close();
     }
   });
-  await fc.assert(property, { numRuns: process.env.TERCET_CASES === 'all' ? 20 : 2, endOnFailure: true });
+  await fc.assert(property, { numRuns: sizeOfRun(2, 20), endOnFailure: true });
   expect(seen.gap).toBe(0);
   expect(Math.min(seen.deltas, seen.rows)).toBeGreaterThan(5);
   expect(seen['no base']).toBeLessThan(seen.applied / 10);

@@ -14,11 +14,11 @@ import { forEachConcurrently } from '../../src/runtime/bounded-concurrency.ts';
 import { createMemoryStore } from '../../src/store/memory-store.ts';
 import type { KeyValueStore } from '../../src/store/store.ts';
 import { nodePlatformOf, withNodePlatform } from '../../src/wiring/host-machine.ts';
+import { isLong, sizeOfRun } from '../cases.ts';
 import { freePorts } from '../ports.ts';
 
-const isLong = process.env.TERCET_LARGE === 'yes';
 const sizes = isLong ? [2_000, 20_000] : [40];
-const waitOptions = { timeout: isLong ? 400_000 : 30_000, interval: 20 };
+const waitOptions = { timeout: sizeOfRun(30_000, 400_000), interval: 20 };
 const logEntriesMax = 10;
 const names = ['n1', 'n2', 'n3'];
 

@@ -1,10 +1,11 @@
-/** The law of the rule `text`, in random stories. `TERCET_TEXT_RUNS=200` tries more of them, and `TERCET_SEED` others. */
+/** The law of the rule `text`, in random stories. A long run tries more of them, and `TERCET_SEED` others. */
 
 import { randomInt } from 'node:crypto';
 import { beforeEach, expect, it, vi } from 'vitest';
+import { sizeOfRun } from '../cases.ts';
 import { type StoryOptions, TextStory, type Writer } from './text-story.ts';
 
-const seeds = Number(process.env.TERCET_TEXT_RUNS ?? 6);
+const seeds = sizeOfRun(6, 200);
 const { TERCET_SEED = '0' } = process.env;
 const firstSeed = TERCET_SEED === 'new' ? randomInt(2 ** 30) : Number(TERCET_SEED);
 const timeout = 30_000 + seeds * 2_000;

@@ -12,6 +12,7 @@ import { recordingLink } from '../../console/diagram/recording.ts';
 import { catalog, firstScenario, freePlay, loadScenario } from '../../simulation/laboratory/catalog.ts';
 import { type LabRunLink, parseLink, renderLink } from '../../simulation/laboratory/link.ts';
 import { replay } from '../../simulation/laboratory/replay.ts';
+import { isLong } from '../cases.ts';
 import { root } from '../end-to-end/build.ts';
 import { launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { layoutFlawsOf, watchLayout } from './layout-flaws.ts';
@@ -20,7 +21,7 @@ import { inspect, newVisitor, pictureOf, screens, type Visitor, visit } from './
 
 const folder = join(root, 'dist', 'console');
 const cutOff = '#lab?scenario=leader-cut-off';
-const seeds = process.env.TERCET_LARGE ? [1, 2, 3, 4, 5] : [1];
+const seeds = isLong ? [1, 2, 3, 4, 5] : [1];
 
 let browser: Browser;
 let site: Site;
@@ -76,7 +77,6 @@ async function played(scenario: string, changes?: Partial<LabRunLink>) {
 }
 
 describe('every scenario', () => {
-  const isWhole = process.env.TERCET_SCREENS === 'all';
   const looks = [
     { screen: 'desktop', locale: 'en', colorScheme: 'light' },
     { screen: 'phone', locale: 'ko', colorScheme: 'dark' },
@@ -95,14 +95,14 @@ describe('every scenario', () => {
     const stories = scenarios.flatMap(({ id, stories }) => stories.map((_, story) => ({ id, story })));
     for (const [index, { id, story }] of stories.entries()) {
       const isChosenLook = looks[index % looks.length] === look;
-      for (const seed of isChosenLook ? seeds : seeds.slice(0, Number(isWhole))) {
+      for (const seed of isChosenLook ? seeds : seeds.slice(0, Number(isLong))) {
         const { run, hashAt } = await played(id, { story, seed });
         await follow(page, `${hashAt(0)}&lang=${locale}`);
         expect
           .soft(await page.evaluate(leafThrough), `${id}, story ${story}, seed ${seed}`)
           .toEqual(run.chapters.map(({ title }) => title[locale]));
       }
-      if (isWhole) await photograph(`laboratory/${screen}-${locale}/${id}-${story}`);
+      if (isLong) await photograph(`laboratory/${screen}-${locale}/${id}-${story}`);
     }
   });
 

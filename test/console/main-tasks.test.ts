@@ -1,7 +1,8 @@
-/** The main task of each page. `TERCET_SCREENS=all` runs every combination of hands, way and cluster. */
+/** The main task of each page. A long run has every combination of hands, way and cluster. */
 
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { isLong } from '../cases.ts';
 import { launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { type Hands, handsOn } from './hands.ts';
 import { createConflict, createOrders, longNumber } from './orders.ts';
@@ -12,7 +13,7 @@ const combinations = (['mouse', 'keyboard'] as const).flatMap((by) =>
   ['directly', 'behind a prefix'].flatMap((way) => ['without admins', 'signed in'].map((who) => ({ by, way, who }))),
 );
 // The tests of the other files use the mouse, and go to nodes without admins directly.
-const chosen = process.env.TERCET_SCREENS === 'all' ? combinations : combinations.slice(-1);
+const chosen = isLong ? combinations : combinations.slice(-1);
 
 /** Each write, with the number of disks that its client waits for. */
 const traces = [

@@ -2,6 +2,7 @@
 
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { isLong, sizeOfRun } from '../cases.ts';
 import { launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { type Hands, handsOn } from './hands.ts';
 import { addRevision, createConflict, createOrders, longNumber } from './orders.ts';
@@ -75,7 +76,7 @@ test.each(['en', 'ko'])('the pages have no barriers in the language %s', { timeo
   const { page, press } = await open('databases');
   if (locale === 'ko') await press('한국어');
   // The languages and the screens share the pages, unless all pictures are wanted.
-  const own = pictures.filter((_, at) => process.env.TERCET_SCREENS === 'all' || (at % 2 === 0) === (locale === 'en'));
+  const own = pictures.filter((_, at) => isLong || (at % 2 === 0) === (locale === 'en'));
   for (const [at, [name, place, sign]] of own.entries()) {
     await page.goto(addressOf(place));
     await page.locator(sign).first().waitFor();
@@ -277,7 +278,7 @@ test('counts documents that only other nodes hold, and edits a design document t
 test('one database among many is found and deleted, and the list asks only for a page', {
   timeout: 120_000,
 }, async () => {
-  const count = process.env.TERCET_SCREENS === 'all' ? 10_000 : 50;
+  const count = sizeOfRun(50, 10_000);
   for (let first = 0; first < count; first += 50)
     await Promise.all(Array.from({ length: 50 }, (_, at) => site.call('PUT', `/team-${first + at}`)));
   const { page, press, follow, type, see } = await open('access');

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import type axe from 'axe-core';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { expect, onTestFinished } from 'vitest';
+import { isLong } from '../cases.ts';
 import { root } from '../end-to-end/build.ts';
 
 const axeSource = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
@@ -77,7 +78,7 @@ export async function visit(
 
 /**
  * Takes pictures of the page, and fails for a serious finding of axe or a page wider than its screen.
- * `TERCET_SCREENS=all` takes all screens and colour schemes.
+ * A long run takes all screens and colour schemes.
  * @param name a path below dist/screenshots
  * @param on the screens of a usual run: the desktop is light, and the others are dark
  */
@@ -87,7 +88,7 @@ export async function inspect(
   on: readonly (keyof typeof screens)[] = ['desktop', 'phone'],
 ): Promise<void> {
   const usualLooks = allLooks.slice(0, 3).filter(([screen]) => on.includes(screen));
-  const looks = process.env.TERCET_SCREENS === 'all' ? allLooks : usualLooks;
+  const looks = isLong ? allLooks : usualLooks;
   if (!(await page.evaluate('"axe" in window'))) await page.evaluate(axeSource);
   const size = page.viewportSize()!;
   for (const [screen, colorScheme] of looks) {

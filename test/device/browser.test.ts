@@ -1,6 +1,7 @@
 /** A device in each engine, with its data on the disk, under the faults of a phone. */
 
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { isLong, sizeOfRun } from '../cases.ts';
 import { collect, Scene, upTo } from '../client/scene.ts';
 import type { Tab } from '../engines/engine.ts';
 import { type EngineName, engines, TestBrowser } from '../engines/engines.ts';
@@ -8,9 +9,8 @@ import { BrowserWorld, focus, noise, pageOf, sentence, shown, signIn } from './b
 import { patch } from './world.ts';
 
 const world = new BrowserWorld();
-const isLong = Boolean(process.env.TERCET_LARGE);
 /** A browser has six connections to a host. */
-const tabCount = isLong ? 20 : 7;
+const tabCount = sizeOfRun(7, 20);
 const field = "document.querySelector('textarea').value";
 /** A tab asks for the syncing one when the person turns to it. */
 const switchTo = (tab: Tab) => tab.evaluate("dispatchEvent(new Event('visibilitychange'))");

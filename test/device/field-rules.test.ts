@@ -3,6 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
 import { StorageFullError } from '../../src/device/ports/storage.ts';
+import { sizeOfRun } from '../cases.ts';
 import {
   type Card,
   type Cards,
@@ -19,7 +20,7 @@ import {
 } from './ruled-world.ts';
 
 const world = new RuledWorld();
-const stories = process.env.TERCET_CASES === 'all' ? 40 : 1;
+const stories = sizeOfRun(1, 40);
 const dayMs = 86_400_000;
 
 function gate() {

@@ -14,6 +14,7 @@ import { SeededRandom } from '../../simulation/random.ts';
 import { connect, type Database } from '../../src/client/client.ts';
 import type { DatabaseOptions, DeviceDatabase, Settings } from '../../src/device/device.ts';
 import { openNode } from '../../src/node.ts';
+import { isLong, sizeOfRun } from '../cases.ts';
 import { collect } from '../client/scene.ts';
 import { LoneNode } from './lone-node.ts';
 
@@ -53,7 +54,6 @@ const ways = {
 type Way = keyof typeof ways;
 const allWays = Object.keys(ways) as Way[];
 const mergingWays = allWays.filter((way) => /merge|text|fields/.test(way));
-const isLong = process.env.TERCET_SEED === 'new';
 const seeds = isLong ? Array.from({ length: 5 }, () => Math.floor(Math.random() * 1e9)) : [1];
 /** The long run takes all of the ways that a law holds for. */
 const chosen = (all: readonly Way[], ...daily: Way[]) => (isLong ? all : daily);
@@ -362,7 +362,7 @@ describe('a field that two people write at every meeting', () => {
   it.for(chosen(mergingWays, 'merge'))('leaves two sides under %s', async (way) => {
     const { ann, ben, meet, name, sides } = await scene(way, { a: 0, b: 0, at: '', votes: 0 });
     if (way === 'merge') await lone.post(`/${name}`, refuseDeletions);
-    for (let round = 1; round <= (isLong ? 10 : 4); round++) {
+    for (let round = 1; round <= sizeOfRun(4, 10); round++) {
       for (const [{ cards }, own] of [
         [ann, 'a'],
         [ben, 'b'],
@@ -391,7 +391,7 @@ describe('a field that two people write at every meeting', () => {
       const random = new SeededRandom(seed);
       const { ann, ben, meet, sides } = await scene('merge', { at: 'at', title: 'title' });
       const standing = new Set(['at', 'title']);
-      for (let round = 0; round < (isLong ? 20 : 6); round++) {
+      for (let round = 0; round < sizeOfRun(6, 20); round++) {
         for (const [at, { cards }] of [ann, ben].entries()) {
           const shown = await read(cards);
           for (const field of (['at', 'title'] as const).filter(() => random.chance(0.6))) {

@@ -22,6 +22,7 @@ import { deriveRevisionId, type RevisionId } from '../../src/document/graph/revi
 import { derivedTombstoneIdOf } from '../../src/document/graph/tree-projection.ts';
 import type { FieldRules } from '../../src/document/merge/field-rules.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
+import { isLong, sizeOfRun } from '../cases.ts';
 import { admin, collect } from '../client/scene.ts';
 import { holdingNewsInPushes } from './news-relay.ts';
 import { DeviceWorld, password } from './world.ts';
@@ -31,7 +32,6 @@ type Json = any;
 type Strategy = 'single-leader' | 'multi-leader' | 'leaderless';
 
 const world = new DeviceWorld(1);
-const isLong = process.env.TERCET_CASES === 'all';
 const strategies: readonly Strategy[] = ['single-leader', 'multi-leader', 'leaderless'];
 const fields: FieldRules = { votes: 'counter', stock: 'counter', labels: 'set', at: 'latest', by: 'latest' };
 const card = { author: 'ann', title: 'tea', col: 'todo', note: '', a: 0, b: 0, votes: 0, stock: 1, labels: ['x'] };
@@ -274,7 +274,7 @@ describe.each(isLong ? layouts : layouts.slice(0, 4))('a $strategy database $set
           expect(side).toMatchObject({ ...last, a: Number(raised.has('ann')), b: Number(raised.has('ben')) });
       expect(phones.ben.sides).toEqual(shown);
     };
-    const numRuns = isLong ? 60 : 2;
+    const numRuns = sizeOfRun(2, 60);
     await fc.assert(fc.asyncProperty(fc.array(action, { minLength: 5, maxLength: 14, size: 'max' }), story), {
       examples: [told('ann own, ann push, ben own, ben own, ben pull, ben own, ben push')],
       numRuns,
@@ -446,7 +446,7 @@ describe.each(isLong ? strategies : strategies.slice(1, 2))('under rules about p
     ];
     await fc.assert(fc.asyncProperty(fc.array(action, { minLength: 5, maxLength: 20, size: 'max' }), story), {
       examples: examples.map(told),
-      numRuns: isLong ? 60 : 4,
+      numRuns: sizeOfRun(4, 60),
     });
   });
 

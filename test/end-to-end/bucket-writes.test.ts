@@ -2,13 +2,14 @@
 
 import { randomBytes } from 'node:crypto';
 import { afterAll, expect, test } from 'vitest';
+import { sizeOfRun } from '../cases.ts';
 import { startS3Mock } from '../support/s3-mock.ts';
 import { waitUntil } from '../waiting.ts';
 import { openHarness } from './harness.ts';
 import { diskWrittenBytes, figuresMissing } from './process-figures.ts';
 
 const photoBytes = 3_000_000;
-const photos = process.env.TERCET_LARGE === 'yes' ? 100 : 3;
+const photos = sizeOfRun(3, 100);
 /** 10 MB for 300 MB of photos. A short run gets a little more for the writes of a cluster that has just begun. */
 const writtenBytesMax = Math.max((photos * photoBytes) / 30, 1_000_000);
 

@@ -15,6 +15,7 @@ import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import fc from 'fast-check';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { sizeOfRun } from '../cases.ts';
 import { createAuthority } from '../certificates.ts';
 import { freePorts } from '../ports.ts';
 import { anyFault, type Fault, type FaultyRelay, openFaultyRelay } from './faulty-relay.ts';
@@ -25,7 +26,7 @@ import { jsonRequest, rawRequest } from './raw-http.ts';
 import { strategies } from './rolling-clients.ts';
 import { createDatabase, untilStatus } from './single-leader-cluster.ts';
 
-const visitCount = process.env.TERCET_LARGE === 'yes' ? 1_200 : 400;
+const visitCount = sizeOfRun(400, 1_200);
 const clientCount = 8;
 const seed = fc.readConfigureGlobal().seed ?? Date.now();
 

@@ -3,12 +3,13 @@
 import { pathToFileURL } from 'node:url';
 import { describe, expect, it, type TestContext } from 'vitest';
 import type { openDevice } from '../../src/device/device.ts';
+import { isLong } from '../cases.ts';
 import { fields, noNetwork, RuledWorld, shownBy, soon, strategies, vote } from '../device/ruled-world.ts';
 import { releasedLibrary } from './build.ts';
 
 const world = new RuledWorld();
 
-describe.each(process.env.TERCET_CASES === 'all' ? ['0.3.0', '0.4.0'] : ['0.4.0'])('a device of %s', (version) => {
+describe.each(isLong ? ['0.3.0', '0.4.0'] : ['0.4.0'])('a device of %s', (version) => {
   const settings = { strategy: 'multi-leader', fields } as const;
 
   async function earlierPerson(context: TestContext, name: string, options: { resolver?: 'merge' } = {}) {

@@ -1,6 +1,6 @@
 /**
  * The sentence on top, for faults of real nodes. Wherever it promises writes, the test makes them. Most faults take seconds to
- * show, so these run only with `TERCET_FAULTS=all`, and print each sentence.
+ * show, so only a long run has them. It prints each sentence.
  */
 
 import { rm } from 'node:fs/promises';
@@ -8,9 +8,9 @@ import { afterEach, expect, onTestFinished, type TestFunction, test } from 'vite
 import { englishClusterHealthTexts } from '../../src/overview/core/health-messages.ts';
 import { type ClusterHealthSummary, summarizeClusterHealth } from '../../src/overview/core/health-summary.ts';
 import type { ClusterOverview } from '../../src/overview/core/overview.ts';
+import { isLong, onlyInLongRuns } from '../cases.ts';
 import { buildFailingDisk } from '../conformance/store-faults-world.ts';
 import { freePorts } from '../ports.ts';
-import { onlyInLongRuns } from '../tiers.ts';
 import { startCuttableCluster } from './cuttable-network.ts';
 import { type NodeOptions, openHarness, type TestNode } from './harness.ts';
 import { agreedLeader, ask, createDatabase, regionViewOf, untilStatus } from './single-leader-cluster.ts';
@@ -18,9 +18,8 @@ import { agreedLeader, ask, createDatabase, regionViewOf, untilStatus } from './
 const harness = openHarness();
 afterEach(() => harness.close());
 
-const isAll = process.env.TERCET_FAULTS === 'all';
 const slow = (name: string, run: TestFunction) =>
-  test(name, (context) => (isAll ? run(context) : context.skip(onlyInLongRuns)));
+  test(name, (context) => (isLong ? run(context) : context.skip(onlyInLongRuns)));
 const strategies = ['single-leader', 'multi-leader', 'leaderless'];
 type Three = readonly [TestNode, TestNode, TestNode];
 
@@ -39,7 +38,7 @@ async function says(node: TestNode, cause: ClusterHealthSummary['cause'], effect
     return text;
   };
   await expect.poll(read, { interval: 200 }).toMatch(new RegExp(`^${cause}: .*${effect}`));
-  if (isAll) process.stdout.write(`${node.name} ${text}\n`);
+  if (isLong) process.stdout.write(`${node.name} ${text}\n`);
   const isAllPromised = new RegExp(`All databases take writes(\\.| through [^.]*${node.name})`).test(text);
   const remaining = text.includes(englishClusterHealthTexts.multiLeaderWrites(node.name)) ? ['multi-leader'] : [];
   for (const name of isAllPromised ? strategies : remaining)

@@ -2,13 +2,14 @@
 
 import { expect, test } from 'vitest';
 import { checkLinearizability } from '../../simulation/checkers/linearizability.ts';
+import { sizeOfRun } from '../cases.ts';
 import { waitUntil } from '../waiting.ts';
 import type { TestNode } from './harness.ts';
 import { agreedLeader, branchesOn, type LeaderView, type Leading, missingOn, viewOf } from './single-leader-cluster.ts';
 import { type Load, startLoad } from './single-leader-load.ts';
 
-const rounds = Number(process.env.TERCET_ROUNDS ?? 1);
-export const awayMs = rounds >= 10 ? 10_000 : 2_000;
+const rounds = sizeOfRun(1, 10);
+export const awayMs = sizeOfRun(2_000, 10_000);
 /** Acknowledged writes between one event and the next. */
 const writesBetween = 60;
 

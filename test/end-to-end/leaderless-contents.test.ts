@@ -4,6 +4,7 @@
  */
 
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { isLong } from '../cases.ts';
 import { waitUntil } from '../waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { createLeaderless } from './leaderless-cluster.ts';
@@ -19,7 +20,7 @@ let second: TestNode;
 let third: TestNode;
 
 beforeAll(async () => {
-  const flags = process.env.TERCET_BUCKET === 'yes' ? ['--attachments', await harness.temporaryDirectory()] : [];
+  const flags = isLong ? ['--attachments', await harness.temporaryDirectory()] : [];
   nodes = await harness.startCluster(3, { flags });
   [first, second, third] = nodes as [TestNode, TestNode, TestNode];
 });

@@ -3,16 +3,17 @@
  * away is brought what it missed. Nothing fails over, so there is nothing to wait for; the longest time without an
  * acknowledged write is printed.
  *
- * `TERCET_ROUNDS=10` says how often.
+ * A long run has ten rounds.
  */
 
 import { performance } from 'node:perf_hooks';
 import { afterAll, describe, expect, test } from 'vitest';
+import { sizeOfRun } from '../cases.ts';
 import { waitUntil } from '../waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { createLeaderless, lackedBy, startWriting, untilCaughtUp, type WriteLoad } from './leaderless-cluster.ts';
 
-const rounds = Number(process.env.TERCET_ROUNDS ?? 1);
+const rounds = sizeOfRun(1, 10);
 const writesBetween = 100;
 
 const harness = openHarness();

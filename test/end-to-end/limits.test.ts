@@ -2,7 +2,7 @@
  * The limits of requests in docs/reference/options.md and docs/apps/queries.md are reached with default settings. Requests go to a node that leads neither
  * the cluster nor its region, and their data has to arrive on all nodes.
  *
- * The large sizes and long times take minutes. They run with `TERCET_LARGE=yes`, which needs `ulimit -n 20000`.
+ * The large sizes and long times take minutes. Only a long run has them, and needs `ulimit -n 20000`.
  */
 
 import { once } from 'node:events';
@@ -10,17 +10,15 @@ import { Agent, type IncomingMessage, request } from 'node:http';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
-import { afterAll, beforeAll, beforeEach, describe, expect, type TestContext, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { limits } from '../../src/config/config.ts';
+import { isLong, skipUnlessLong } from '../cases.ts';
 import { freePorts } from '../ports.ts';
-import { onlyInLongRuns } from '../tiers.ts';
 import { waitUntil } from '../waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { connectTo, readReply } from './raw-http.ts';
 import { agreedLeader, createDatabase, regionViewOf, untilStatus } from './single-leader-cluster.ts';
 
-const isLarge = process.env.TERCET_LARGE !== undefined;
-const skipUnlessLarge = (context: TestContext) => context.skip(!isLarge, onlyInLongRuns);
 const largeMsMax = 400_000;
 const strategies = ['single-leader', 'multi-leader', 'leaderless'];
 
@@ -86,7 +84,7 @@ async function untilEverywhere(database: string, documents: number): Promise<voi
   for (const node of nodes) {
     const hasThem = async () =>
       JSON.parse(await text(await send('GET', database, undefined, { node }))).doc_count === documents;
-    await waitUntil(`${node.name} has ${documents} documents`, hasThem, isLarge ? 60_000 : undefined);
+    await waitUntil(`${node.name} has ${documents} documents`, hasThem, isLong ? 60_000 : undefined);
   }
 }
 
@@ -149,7 +147,7 @@ describe.each(strategies)('%s', (strategy) => {
 });
 
 describe.each(strategies)('large, %s', { timeout: largeMsMax }, (strategy) => {
-  beforeEach(skipUnlessLarge);
+  beforeEach(skipUnlessLong);
 
   test('queries have the most conditions, shown fields and fields of an index', async () => {
     const database = await newDatabase(strategy);
@@ -275,7 +273,7 @@ describe.each(strategies)('large, %s', { timeout: largeMsMax }, (strategy) => {
 test('unread answers fill their three quarters of the memory, and arrive whole', {
   timeout: largeMsMax,
 }, async (context) => {
-  skipUnlessLarge(context);
+  skipUnlessLong(context);
   const database = await newDatabase('single-leader');
   const largest = documentOf(limits.documentBytesMax);
   await ask('PUT', `${database}/largest`, largest);
@@ -287,7 +285,7 @@ test('unread answers fill their three quarters of the memory, and arrive whole',
 });
 
 describe.concurrent('a slow client', { timeout: largeMsMax }, () => {
-  beforeEach(skipUnlessLarge);
+  beforeEach(skipUnlessLong);
   const almost = 0.85;
 
   test('takes its time for a head', async () => {

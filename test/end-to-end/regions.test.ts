@@ -1,11 +1,12 @@
 /**
  * Six nodes in three regions, as real processes: three, two and one. The links between the regions are cut while clients write in
- * each of them, and the leader of the largest one dies. `TERCET_CUT_MS=30000` says how long the cut lasts.
+ * each of them, and the leader of the largest one dies.
  */
 
 import PouchDB from 'pouchdb';
 import memoryAdapter from 'pouchdb-adapter-memory';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { sizeOfRun } from '../cases.ts';
 import { waitUntil } from '../waiting.ts';
 import { startBalancer } from './balancer.ts';
 import { type CuttableCluster, startCuttableCluster } from './cuttable-network.ts';
@@ -15,7 +16,7 @@ import { type Acknowledged, ask, createDatabase, missingOn, untilStatus } from '
 
 PouchDB.plugin(memoryAdapter);
 
-const cutMs = Number(process.env.TERCET_CUT_MS ?? 3_000);
+const cutMs = sizeOfRun(3_000, 30_000);
 /** Six writers without a rest would take the processor time that the nodes need to follow. */
 const writingEveryMs = 50;
 const regionOf: Readonly<Record<string, string>> = {

@@ -1,6 +1,7 @@
 /** All nodes of a cluster are replaced, one step typed after the other, and everything that was written is there afterwards. */
 
 import { afterAll, expect, test } from 'vitest';
+import { sizeOfRun } from '../cases.ts';
 import { waitUntil } from '../waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { ask, createDatabase, untilStatus } from './single-leader-cluster.ts';
@@ -12,7 +13,7 @@ afterAll(() => harness.close());
  * Many more make the same test a trial. The calendar has more changes than a node may still lack when another one leaves, and
  * the ledger more than a new voter may.
  */
-const documents = Number(process.env.TRIAL_DOCUMENTS ?? 3_000);
+const documents = sizeOfRun(3_000, 30_000);
 const databases = {
   calendar: { strategy: 'multi-leader', count: documents },
   ledger: { strategy: 'single-leader', count: documents / 2 },

@@ -1,12 +1,13 @@
 /** Nodes are restarted one after the other under clients that stay connected: these notice a delay, and no failure. */
 
 import { afterAll, expect, test } from 'vitest';
+import { sizeOfRun } from '../cases.ts';
 import { waitUntil } from '../waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { startRollingClients, strategies } from './rolling-clients.ts';
 import { createDatabase } from './single-leader-cluster.ts';
 
-const rounds = Number(process.env.TERCET_ROUNDS ?? 1);
+const rounds = sizeOfRun(1, 10);
 
 const harness = openHarness();
 afterAll(() => harness.close());

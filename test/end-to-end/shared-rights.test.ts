@@ -1,9 +1,10 @@
-/** The rights of shared databases under faults: five nodes in three regions, as real processes. `TERCET_ROUNDS=10` ends more leaders. */
+/** The rights of shared databases under faults: five nodes in three regions, as real processes. A long run ends more leaders. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
 import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { testProvider } from '../../src/testing.ts';
+import { sizeOfRun } from '../cases.ts';
 import { databaseName, sha256 } from '../conformance/sharing-world.ts';
 import { waitUntil } from '../waiting.ts';
 import { type CuttableCluster, startCuttableCluster } from './cuttable-network.ts';
@@ -11,7 +12,7 @@ import { openHarness, type TestNode } from './harness.ts';
 import { type Change, isExplained, type Right, type Rights, rights, type Step } from './rights-history.ts';
 import { agreedLeader, ask, type LeaderView, type Reply } from './single-leader-cluster.ts';
 
-const rounds = Number(process.env.TERCET_ROUNDS ?? 2);
+const rounds = sizeOfRun(2, 10);
 const regionOf: Readonly<Record<string, string>> = { n1: 'a', n2: 'a', n3: 'b', n4: 'c', n5: 'c' };
 const { providers, tokenFor } = testProvider('auth');
 const harness = openHarness();

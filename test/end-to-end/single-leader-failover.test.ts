@@ -3,7 +3,7 @@
  * write is lost, the history is linearizable, and who led before comes back as a follower. Wall clocks that jump by hours
  * change none of that. A multi-leader database keeps the same promises inside its region, also when its leader dies.
  *
- * `TERCET_ROUNDS=20` says how often each; from ten on a paused or cut leader is away for ten seconds each time.
+ * A long run has each fault ten times, and a paused or cut leader is away for ten seconds.
  */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';

@@ -1,4 +1,4 @@
-/** `kill -9` of the leader of three real nodes, in the middle of a load. `TERCET_ROUNDS=20` says how often. */
+/** `kill -9` of the leader of three real nodes, in the middle of a load. */
 
 import { afterAll, beforeAll } from 'vitest';
 import { openHarness, type TestNode } from './harness.ts';

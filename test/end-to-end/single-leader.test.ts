@@ -3,12 +3,13 @@
 import { rm } from 'node:fs/promises';
 import { afterEach, expect, test } from 'vitest';
 import { checkLinearizability } from '../../simulation/checkers/linearizability.ts';
+import { sizeOfRun } from '../cases.ts';
 import { waitUntil } from '../waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { agreedLeader, ask, branchesOn, changesOf, createLedger, missingOn, viewOf } from './single-leader-cluster.ts';
 import { startLoad } from './single-leader-load.ts';
 
-const idCount = Number(process.env.TERCET_ROUNDS ?? 2) >= 10 ? 1_000 : 200;
+const idCount = sizeOfRun(200, 1_000);
 /** Ids that are raced for at the same time. */
 const racesAtOnce = 20;
 

@@ -9,6 +9,7 @@ import { getRxStorageMemory } from 'rxdb/plugins/storage-memory';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { connect, RequestError } from '../../src/client/client.ts';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
+import { isLong } from '../cases.ts';
 import { cuttable } from '../device/news-relay.ts';
 import { waitUntil } from '../waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
@@ -19,10 +20,7 @@ import { agreedLeader, ask, createDatabase, untilStatus } from './single-leader-
 PouchDB.plugin(memoryAdapter);
 
 const roundTrip = ['multi-leader', 'leaderless', 'single-leader'] as const;
-const tour =
-  process.env.TERCET_CASES === 'all'
-    ? ([...roundTrip, 'leaderless', 'multi-leader', 'single-leader'] as const)
-    : roundTrip;
+const tour = isLong ? ([...roundTrip, 'leaderless', 'multi-leader', 'single-leader'] as const) : roundTrip;
 const waitOptions = { timeout: 30_000, interval: 50 };
 
 const harness = openHarness();

@@ -3,13 +3,14 @@
  * nodes copy, while the database is closed, or the moment that it has heard of `succeed`.
  *
  * The law: the others go on taking writes, the switch succeeds once the node is back, and every node then has each acknowledged
- * write exactly once. `TERCET_FAULTS=all` tries every fault in every direction.
+ * write exactly once. A long run tries every fault in every direction.
  */
 
 import { request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { replicationStrategyNames } from '../../src/config/strategies.ts';
+import { isLong } from '../cases.ts';
 import { waitUntil } from '../waiting.ts';
 import { type CuttableCluster, startCuttableCluster } from './cuttable-network.ts';
 import { openHarness, type TestNode } from './harness.ts';
@@ -44,7 +45,7 @@ const everyCase = replicationStrategyNames.flatMap((from) =>
     ),
 );
 const sample = ['multi-leader single-leader kills leader closed', 'leaderless multi-leader kills follower succeeded'];
-const cases = everyCase.filter((each) => process.env.TERCET_FAULTS === 'all' || sample.includes(each.join(' ')));
+const cases = everyCase.filter((each) => isLong || sample.includes(each.join(' ')));
 
 /** The node chooses the ids, so a write that is made twice leaves its text in two documents. */
 function startWriter(node: TestNode, name: string) {

@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { sizeOfRun } from '../cases.ts';
 import { pageBundle } from '../client/page-bundle.ts';
 import { newcomer } from '../device/people-world.ts';
 import { root } from '../end-to-end/build.ts';
@@ -48,7 +49,7 @@ it.each(['React 19', 'a React without useSyncExternalStore'])(
     const page = await world.page(people[0]!, '');
     if (react !== 'React 19') await page.evaluate('page.actAsReact16()');
     await page.evaluate(`story.begin(urls, ${JSON.stringify(names)}, ${JSON.stringify(people)})`);
-    const stories = fc.sample(fc.array(step, { minLength: 30, maxLength: 30 }), process.env.TERCET_CASES ? 25 : 2);
+    const stories = fc.sample(fc.array(step, { minLength: 30, maxLength: 30 }), sizeOfRun(2, 25));
     for (const steps of stories) {
       await page.evaluate(`story.play(${JSON.stringify(steps)})`);
       await expect

@@ -4,16 +4,9 @@ import { loadScenario } from '../../simulation/laboratory/catalog.ts';
 import type { LabEvent, LabEventOf } from '../../simulation/laboratory/happening.ts';
 import type { LabRun } from '../../simulation/laboratory/run.ts';
 import type { LabAction } from '../../simulation/laboratory/setup.ts';
+import { sizeOfRun } from '../cases.ts';
 
-const usualSeedCount = 4;
-
-/** `TERCET_LAB_SEEDS=300` searches further. */
-export const laboratorySeeds = Array.from(
-  { length: Number(process.env.TERCET_LAB_SEEDS ?? usualSeedCount) },
-  (_, index) => index + 1,
-);
-
-export const isWideSeedSearch = laboratorySeeds.length > usualSeedCount;
+export const laboratorySeeds = Array.from({ length: sizeOfRun(4, 60) }, (_, index) => index + 1);
 
 /** Plays a story with actions at these milliseconds. */
 export async function playScenario(id: string, story = 0, ...timed: readonly [number, LabAction][]): Promise<LabRun> {

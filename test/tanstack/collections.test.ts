@@ -9,6 +9,7 @@ import { beforeAll, describe, expect, expectTypeOf, it, onTestFinished } from 'v
 import { SeededRandom } from '../../simulation/random.ts';
 import { ConflictError, type Database, type TercetClient } from '../../src/client/client.ts';
 import { tercetCollectionOptions } from '../../src/tanstack/tanstack.ts';
+import { sizeOfRun } from '../cases.ts';
 import { gate, newcomer, PeopleWorld, tokenFor } from '../device/people-world.ts';
 
 type Card = { type: 'card'; title: string; votes: number; labels: string[]; isDone: boolean };
@@ -42,7 +43,7 @@ const listOf = async <Each>(all: AsyncIterable<Each>) => {
 const keysOf = (collection: { keys(): Iterable<string> }) => expect.poll(() => [...collection.keys()].sort());
 const set = (fields: object) => (draft: object) => void Object.assign(draft, fields);
 const vote = (draft: { votes: number }) => set({ votes: draft.votes + 1 })(draft);
-const seeds = Array.from({ length: process.env.TERCET_CASES === 'all' ? 8 : 1 }, (_, at) => at + 1);
+const seeds = Array.from({ length: sizeOfRun(1, 8) }, (_, at) => at + 1);
 
 async function started<Made extends Pick<Collection, 'cleanup' | 'preload'>>(collection: Made): Promise<Made> {
   onTestFinished(() => collection.cleanup());

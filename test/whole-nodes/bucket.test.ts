@@ -2,13 +2,14 @@
 
 import { it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
+import { sizeOfRun } from '../cases.ts';
 import { expectToHold } from './expect-to-hold.ts';
 
 const kinds =
   'attach attach attach attach write write fail-bucket fail-bucket cut restart switch lose-disk compact sweep pouchdb'.split(
     ' ',
   );
-const seeds = Array.from({ length: process.env.TERCET_CASES === 'all' ? 24 : 2 }, (_, at) => at + 1);
+const seeds = Array.from({ length: sizeOfRun(2, 24) }, (_, at) => at + 1);
 
 it.each(seeds)('keeps large attachments with the seed %i', (seed) => {
   const random = new SeededRandom(seed).fork('bucket');

@@ -10,6 +10,7 @@ import { runRestoreCommand } from '../../src/cli/restore.ts';
 import { runStatusCommand } from '../../src/cli/status.ts';
 import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { Databases } from '../../src/database/databases.ts';
+import { isLong } from '../cases.ts';
 import type { MemoryChain } from '../support/memory-chain.ts';
 import { pointsDirectoryOf } from './backups.ts';
 import { expectChainToEqualBackup, openChain } from './captured-chain.ts';
@@ -19,7 +20,6 @@ import { Operator } from './operator.ts';
 import { parsePlan } from './plan.ts';
 import type { World } from './world.ts';
 
-const isLong = process.env.TERCET_CASES === 'all';
 const kinds = [...replicationStrategyNames.map((strategy) => ({ strategy })), { strategy: 'leaderless', n: 1 }];
 const onThreeNodes = (story: (world: World) => Promise<void>) =>
   expectToHoldOn([undefined, undefined, undefined], story);

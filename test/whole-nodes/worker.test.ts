@@ -9,6 +9,7 @@ import { runSwitchStrategyCommand } from '../../src/cli/switch.ts';
 import { connect } from '../../src/client/client.ts';
 import { newSharedDatabaseName } from '../../src/client/shared-database-names.ts';
 import { followTemplate } from '../../src/worker/worker.ts';
+import { isLong } from '../cases.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
 import { Operator } from './operator.ts';
 import { steps } from './steps.ts';
@@ -18,7 +19,7 @@ import { credentialsOf, isOk, type World } from './world.ts';
 const none = undefined;
 const [one, three, four] = [[none], [none, none, none], [none, none, none, none]];
 const strategies = ['single-leader', 'multi-leader', 'leaderless'];
-const seeds = process.env.TERCET_CASES === 'all' ? [1, 2, 3, 4, 5, 6, 7, 8] : [1];
+const seeds = isLong ? [1, 2, 3, 4, 5, 6, 7, 8] : [1];
 const boardOf = (id: string | number, template = 'board') => newSharedDatabaseName(template, 'anna', String(id));
 
 async function writeTemplates(world: World, replication: object): Promise<void> {

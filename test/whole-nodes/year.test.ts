@@ -4,6 +4,7 @@ import { getHeapCodeStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
+import { isLong } from '../cases.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
 import { Operator } from './operator.ts';
 import { findRemains, passErasureTime, requireErased } from './remains.ts';
@@ -20,10 +21,7 @@ const [photoBytes, textBytes] = [50_000, 2_000];
 const liveBytes = strategies.length * (photoBytes + ids.length * textBytes);
 /** An erasure compacts its databases, so the months that are judged last have none. */
 const erasureMonths = [1, 5, 11];
-const clusters = [
-  [undefined, undefined, undefined],
-  ...(process.env.TERCET_CASES === 'all' ? [['east', 'east', 'east', 'west']] : []),
-];
+const clusters = [[undefined, undefined, undefined], ...(isLong ? [['east', 'east', 'east', 'west']] : [])];
 
 setFlagsFromString('--expose-gc');
 const collectGarbage: () => void = runInNewContext('gc');

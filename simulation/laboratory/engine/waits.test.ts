@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import { isLong } from '../../../test/cases.ts';
 import {
   clientResponsesOf,
   eventsOfKind,
-  isWideSeedSearch,
   laboratorySeeds,
   playScenario,
 } from '../../../test/support/laboratory-runs.ts';
@@ -95,7 +95,7 @@ describe.each([
   ['a sloppy quorum', 'free-play', 2],
   ['a strict quorum', 'no-failover', 0],
 ])('under random faults of %s', (_, scenario, index) => {
-  it.each(isWideSeedSearch ? laboratorySeeds : laboratorySeeds.slice(0, 4))(
+  it.each(isLong ? laboratorySeeds : laboratorySeeds.slice(0, 4))(
     'a request fails if and only if its waits name faults, with seed %i',
     async (seed) => {
       const story = (await loadScenario(scenario)).stories[index]!;

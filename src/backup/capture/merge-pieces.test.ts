@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { SeededRandom } from '../../../simulation/random.ts';
+import { sizeOfRun } from '../../../test/cases.ts';
 import { collectLines } from '../../../test/support/memory-chain.ts';
 import { mergePieces } from './merge-pieces.ts';
 
@@ -74,7 +75,7 @@ test('a whole piece and its changes give the lines of the last state', async () 
 });
 
 test('a long chain has at most 17 pieces open at once', async () => {
-  const { expected, pieces } = drawChain(1, process.env.TERCET_CASES === 'all' ? 10_000 : 600);
+  const { expected, pieces } = drawChain(1, sizeOfRun(600, 10_000));
   const { lines, open } = await merge(pieces);
   expect(lines).toEqual(expected);
   expect(open.most).toBeLessThanOrEqual(17);

@@ -1,6 +1,7 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
+import { sizeOfRun } from '../../../test/cases.ts';
 import { dayMs, minuteMs, PointTarget } from '../../../test/support/point-targets.ts';
 import { NodeAdminRequestError } from '../../admin/running-node-client.ts';
 import { formatPointList, formatPointsVerification } from '../../cli/output/points-text.ts';
@@ -41,7 +42,7 @@ describe('costs', () => {
   });
 
   test('many databases share objects, and restoring one reads only its ranges', async () => {
-    const count = process.env.TERCET_CASES === 'all' ? 300_000 : 3_000;
+    const count = sizeOfRun(3_000, 300_000);
     const target = new PointTarget();
     for (let index = 0; index < count; index += 1) target.write(`db-${index}`);
     const command = await target.start({ objectBytes: objectBytesMax });

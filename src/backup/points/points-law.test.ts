@@ -5,13 +5,14 @@
 
 import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
+import { sizeOfRun } from '../../../test/cases.ts';
 import { dayMs, minuteMs, PointTarget } from '../../../test/support/point-targets.ts';
 import { newBucketContentIdentity, writeBucketContent } from '../../objects/content-objects.ts';
 import { ObjectStoreError } from '../../objects/object-store.ts';
 import type { ContinuousBackup } from './continuous-backup.ts';
 import { AnotherPointWriterError } from './point-writer.ts';
 
-const seeds = Array.from({ length: process.env.TERCET_CASES === 'all' ? 500 : 8 }, (_, index) => index + 1);
+const seeds = Array.from({ length: sizeOfRun(8, 500) }, (_, index) => index + 1);
 const keepMs = 10 * dayMs;
 const outage = new ObjectStoreError('unavailable', 'The store is down.');
 

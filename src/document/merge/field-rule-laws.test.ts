@@ -1,10 +1,11 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { sizeOfRun } from '../../../test/cases.ts';
 import { MergingTestReplica } from '../../../test/support/merging-replicas.ts';
 import type { RevisionId } from '../graph/revision.ts';
 import type { FieldRules } from './field-rules.ts';
 
-const numRuns = Number(process.env.TERCET_MERGE_SEEDS ?? 20);
+const numRuns = sizeOfRun(20, 1_000);
 const rules: FieldRules = { votes: 'counter', 'poll.*': 'counter', labels: 'set', note: 'conflict', '*': 'latest' };
 
 type Card = { votes: number; poll?: Record<string, number>; labels: string[]; title: number; note: number };

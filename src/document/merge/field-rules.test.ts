@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { sizeOfRun } from '../../../test/cases.ts';
 import { MergingTestReplica } from '../../../test/support/merging-replicas.ts';
 import { ExactNumber } from '../json/exact-number.ts';
 import type { JsonObject } from '../json/json-values.ts';
@@ -223,5 +224,5 @@ it('throws for no field versions that a device may send', () => {
       }
     }),
   );
-  fc.assert(property, { numRuns: 5 * Number(process.env.TERCET_MERGE_SEEDS ?? 20) });
+  fc.assert(property, { numRuns: 5 * sizeOfRun(20, 1_000) });
 }, 600_000);

@@ -1,10 +1,11 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { sizeOfRun } from '../../../test/cases.ts';
 import { MergingTestReplica } from '../../../test/support/merging-replicas.ts';
 import { generationOf, type RevisionId } from '../graph/revision.ts';
 import { isJsonObject, type JsonObject } from '../json/json-values.ts';
 
-const numRuns = Number(process.env.TERCET_MERGE_SEEDS ?? 20);
+const numRuns = sizeOfRun(20, 1_000);
 /** Shrinking a story takes a quarter of an hour, in which the run seems to hang. */
 const endOnFailure = true;
 
