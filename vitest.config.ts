@@ -2,7 +2,7 @@ import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
 import { closingLine } from './test/closing-line.ts';
 import { LongestFirst } from './test/longest-first.ts';
-import { hasLongVariant, longVariants, runsAlone, type Tier, testFiles, tierOf } from './test/tiers.ts';
+import { hasLongVariant, longVariants, runsAlone, type Tier, testFiles, tierOf } from './test/jobs.ts';
 
 const root = fileURLToPath(new URL('.', import.meta.url))
   .replaceAll('\\', '/')

@@ -1,7 +1,7 @@
 import { inspect } from 'node:util';
 import type { TestError } from 'vitest';
 import type { Reporter, TestModule } from 'vitest/node';
-import { hasLongVariant, tierOf } from './tiers.ts';
+import { hasLongVariant, tierOf } from './jobs.ts';
 
 /** When more tests than this are skipped without a reason, a filter on the command line left them out. */
 const namedMax = 40;

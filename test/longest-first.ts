@@ -5,11 +5,11 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
  * ran before, and otherwise goes by the size of a file, which says little here.
  */
 const longest = [
-  'test/package.test.ts',
+  'test/package/package.test.ts',
   'test/whole-nodes/',
   'test/scenarios/simulation',
   'test/client/suite.test.ts',
-  'test/client/browser.test.ts',
+  'test/browsers/client.test.ts',
   'test/apps/',
   // It needs the sample and the apps. Beside the first files, it would build both a second time.
   'test/end-to-end/dev.test.ts',
@@ -27,7 +27,7 @@ const longest = [
   'test/conformance/many-databases.test.ts',
   'test/conformance/lost-members.test.ts',
   'test/conformance/peer-links.test.ts',
-  'test/watchdog.test.ts',
+  'test/end-to-end/watchdog.test.ts',
   'test/conformance/',
   'src/log/',
   'src/database/',

@@ -40,7 +40,7 @@ afterAll(async () => {
   for (const each of opened.reverse()) await each.close();
 });
 
-// browser.test.ts runs the same cases against a single node.
+// test/browsers/client.test.ts runs the same cases against a single node.
 describe.each(casesOfRun<keyof typeof ways>(['with three nodes'], ['in the process', 'over HTTP']))(
   'the client %s',
   (way) => {

@@ -1,4 +1,4 @@
-/** Runs the suite of object stores over memory, a directory and the mock of S3. test/end-to-end/seaweedfs.test.ts adds a real store. */
+/** Runs the suite of object stores over memory, a directory and the mock of S3. test/servers/seaweedfs.test.ts adds a real store. */
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import * as files from 'node:fs/promises';

@@ -1,6 +1,6 @@
 /**
  * Real processes are started from compiled code in one file, because these tests start many: `tsx` costs every process half
- * a second, and reading hundreds of modules as much again. `test/package.test.ts` runs what is published, module by module.
+ * a second, and reading hundreds of modules as much again. `test/package/package.test.ts` runs what is published, module by module.
  * The build is kept under the digest of the sources, so unchanged sources are compiled once, and a test run never pulls the
  * code away from under another one that is still going.
  */
@@ -27,10 +27,10 @@ export const root = fileURLToPath(new URL('../..', import.meta.url)).replace(/[/
 
 const builds = join(root, 'dist', 'test');
 const mainName = 'compiled-main.cjs';
-const inConformance = (name: string) => join(root, 'test', 'conformance', name);
+const inTests = (path: string) => join(root, 'test', path);
 /** Processes that tests of the store start, and the modules that they have from these tests. */
-const storeWriters = ['store-faults-child.ts', 'store-writes-child.ts'].map(inConformance);
-const storeWriterModules = ['store-faults-batches.ts', 'store-writes.ts'].map(inConformance);
+const storeWriters = ['end-to-end/store-faults-child.ts', 'conformance/store-writes-child.ts'].map(inTests);
+const storeWriterModules = ['end-to-end/store-faults-batches.ts', 'conformance/store-writes.ts'].map(inTests);
 const keptMs = 60 * 60 * 1000;
 let built: string | undefined;
 

@@ -9,11 +9,11 @@ import { englishClusterHealthTexts } from '../../src/overview/core/health-messag
 import { type ClusterHealthSummary, summarizeClusterHealth } from '../../src/overview/core/health-summary.ts';
 import type { ClusterOverview } from '../../src/overview/core/overview.ts';
 import { isLong, onlyInLongRuns } from '../cases.ts';
-import { buildFailingDisk } from '../conformance/store-faults-world.ts';
 import { freePorts } from '../ports.ts';
 import { startCuttableCluster } from './cuttable-network.ts';
 import { type NodeOptions, openHarness, type TestNode } from './harness.ts';
 import { agreedLeader, ask, createDatabase, regionViewOf, untilStatus } from './single-leader-cluster.ts';
+import { buildFailingDisk } from './store-faults-world.ts';
 
 const harness = openHarness();
 afterEach(() => harness.close());

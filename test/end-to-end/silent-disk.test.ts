@@ -1,7 +1,6 @@
 /** A disk that says nothing, as that of a network does whose server is gone: others take over, and nobody waits for it. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { buildFailingDisk, type FailingDisk } from '../conformance/store-faults-world.ts';
 import { freePorts } from '../ports.ts';
 import { waitUntil } from '../waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
@@ -14,6 +13,7 @@ import {
   untilStatus,
   viewOf,
 } from './single-leader-cluster.ts';
+import { buildFailingDisk, type FailingDisk } from './store-faults-world.ts';
 
 const harness = openHarness();
 afterAll(() => harness.close());
