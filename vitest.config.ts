@@ -1,8 +1,10 @@
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
 import { closingLine } from './test/closing-line.ts';
+import { fileTimes } from './test/file-times.ts';
+import { type Job, jobOf, jobs, jobsWithOnlyNodeAndGit, withLongVariants } from './test/jobs.ts';
 import { LongestFirst } from './test/longest-first.ts';
-import { hasLongVariant, longVariants, runsAlone, type Tier, testFiles, tierOf } from './test/jobs.ts';
+import { testFiles } from './test/source-files.ts';
 
 const root = fileURLToPath(new URL('.', import.meta.url))
   .replaceAll('\\', '/')
@@ -12,18 +14,15 @@ const nativeModules = new RegExp(`^${root}(src|simulation)/(?!.*\\.test\\.ts$).*
 
 export default defineConfig(({ mode }) => {
   const isLong = mode === 'long';
-  const files = testFiles();
-  const switches = Object.entries(longVariants).map(([name, [value]]) => [name, process.env[name] ?? value]);
+  const files = isLong ? withLongVariants(testFiles()) : testFiles();
 
-  // Files of different projects never share a worker.
-  const project = (tier: Tier, { isAlone = false, setupFiles = [] as string[] } = {}) => ({
+  const project = (job: Job, groupOrder: number) => ({
     test: {
-      name: isAlone ? `${tier}-alone` : tier,
-      include: files.filter(
-        (path) => tierOf(path) === tier && runsAlone(path) === isAlone && (!isLong || hasLongVariant(path)),
-      ),
-      ...(isAlone && { maxWorkers: 1, sequence: { groupOrder: 1 } }),
-      env: isLong ? Object.fromEntries(switches) : {},
+      name: job,
+      include: files.filter((path) => jobOf(path) === job),
+      sequence: { groupOrder },
+      ...(job === 'measurements' && { maxWorkers: 1 }),
+      env: isLong ? { TERCET_LONG: 'yes', TERCET_SEED: process.env.TERCET_SEED ?? 'new' } : {},
       // A process of its own for each file would read the same modules two hundred times: a quarter of the CPU time of all tests.
       isolate: false,
       // Tests change their paths so often that V8's optimizer takes a quarter of the processor time, much of it for inlining.
@@ -36,7 +35,7 @@ export default defineConfig(({ mode }) => {
         'test/processor-time.ts',
         'test/async-contexts.ts',
         'test/whole-nodes-timeout.ts',
-        ...setupFiles,
+        ...(jobsWithOnlyNodeAndGit.includes(job) ? ['test/clean-worker.ts'] : []),
       ],
       server: { deps: { external: [nativeModules] } },
       restoreMocks: true,
@@ -53,16 +52,12 @@ export default defineConfig(({ mode }) => {
 
   return {
     test: {
-      projects: [
-        project('daily', { setupFiles: ['test/clean-worker.ts'] }),
-        project('rest'),
-        project('rest', { isAlone: true }),
-      ],
+      projects: jobs.map(project),
       // Two cores: tests with processes wait for half of their time, so a third worker fills the gaps. Long variants fill
       // the machine alone.
       maxWorkers: isLong ? 1 : 3,
       sequence: { sequencer: LongestFirst },
-      reporters: ['default', closingLine({ files, isLong })],
+      reporters: ['default', fileTimes('dist/test-times'), closingLine()],
     },
   };
 });

@@ -24,11 +24,12 @@ function run(command) {
       });
     child.on('error', reject);
     child.on('close', (code) => {
-      if (code !== 0) process.stderr.write(`\n${command}\n\n${said}`);
+      if (code !== 0) console.log(`\nFAILED: ${command}\n\n${said}`);
       resolve(code === 0);
     });
   });
 }
 
+console.log('Checking types, lint, unused code and the public API…');
 const passed = await Promise.all(commands.map(run));
 if (passed.includes(false)) process.exitCode = 1;

@@ -8,8 +8,8 @@ import { errorCodes, failure } from '../src/errors/errors.ts';
 import { ackParameterNames } from '../src/http/input/ack-parameters.ts';
 import { leaderlessParameterNames } from '../src/http/input/leaderless-parameters.ts';
 import { httpRoutes } from '../src/http/routes.ts';
-import { testFiles } from './jobs.ts';
 import { deadLinks, linksIn, withoutCodeBlocks } from './page-links.ts';
+import { testFiles } from './source-files.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const read = (path: string) => readFileSync(join(root, path), 'utf8');

@@ -1,80 +1,72 @@
-import { readFileSync } from 'node:fs';
-import { join, posix } from 'node:path';
 import { expect, test } from 'vitest';
 import configOf from '../vitest.config.ts';
-import { root } from './end-to-end/build.ts';
-import { longVariants, sourceFiles, testFiles, tierByPlace, tierOf } from './jobs.ts';
+import { foldersByJob, type Job, jobOf, jobsWithOnlyNodeAndGit } from './jobs.ts';
+import { readSources, testFiles } from './source-files.ts';
 
-const texts = new Map(sourceFiles().map((path) => [path, readFileSync(join(root, path), 'utf8')]));
+const { loadedBy, texts } = readSources();
+const files = testFiles();
 
-const importsByFile = new Map(
-  [...texts].map(([path, text]) => {
-    const imports = [...text.matchAll(/^import (?!type )[^;]*?'(\.[^']+)';/gm)];
-    return [path, imports.map(([, target]) => posix.join(posix.dirname(path), target!))];
-  }),
-);
-
-/** The files, and every file of the project that they load. */
-function loadedBy(paths: readonly string[]): readonly string[] {
-  const loaded = new Set(paths);
-  for (const path of loaded) for (const target of importsByFile.get(path) ?? []) loaded.add(target);
-  return [...loaded];
+function includedIn(mode: string): readonly string[] {
+  const { projects } = configOf({ command: 'serve', mode }).test!;
+  return (projects as { test: { include: string[] } }[]).flatMap(({ test }) => test.include);
 }
 
-/** The programs that the files start by name, and the browser. */
-function programsOf(paths: readonly string[]): readonly string[] {
-  const programs = loadedBy(paths).flatMap((path) => {
+/** The programs that the files of a job start by name, and the browser. */
+function programsOf(job: Job): readonly string[] {
+  return [...loadedBy(files.filter((path) => jobOf(path) === job))].flatMap((path) => {
+    if (path === 'playwright-core') return ['chromium'];
     const text = texts.get(path) ?? '';
-    if (/^import (?!type )[^;]*'playwright-core';/m.test(text)) return ['chromium'];
     if (!/^import [^;]*'node:child_process';/m.test(text)) return [];
     const calls = text.matchAll(/(?<![.\w])(?:exec|spawn|run)(?:File)?(?:Sync)?\)?\(\s*'([a-z]+)'/g);
     return [...calls].map(([, program]) => program!);
   });
-  return [...new Set(programs)];
 }
 
-test('every test file is in exactly one tier', () => {
-  const { projects } = configOf({ command: 'serve', mode: 'test' }).test!;
-  const included = (projects as { test: { include: string[] } }[]).flatMap(({ test }) => test.include);
-  expect(included.sort()).toEqual([...texts.keys()].filter((path) => path.endsWith('.test.ts')).sort());
-  expect(included).toContain('test/jobs.test.ts');
+test('every test file is in exactly one job', () => {
+  expect(includedIn('test').toSorted()).toEqual(files.toSorted());
+  expect(files).toContain('test/jobs.test.ts');
 });
 
 test.each([
-  ['src/new/idea.test.ts', 'daily'],
-  ['test/conformance/idea.test.ts', 'daily'],
-  ['test/console/idea.test.ts', 'rest'],
-  ['test/strategies/multi-leader.test.ts', 'daily'],
-  ['test/end-to-end/kill-all.test.ts', 'rest'],
-])('%s is in the tier %s', (path, tier) => {
-  expect(tierOf(path)).toBe(tier);
+  ['src/new/idea.test.ts', 'quick'],
+  ['test/idea.test.ts', 'quick'],
+  ['console/idea.test.ts', 'core'],
+  ['test/console/new/idea.test.ts', 'platforms'],
+])('%s is in the job %s', (path, job) => {
+  expect(jobOf(path)).toBe(job);
 });
 
-test('the tables name no place that is gone', () => {
-  const places = [...Object.keys(tierByPlace), ...Object.values(longVariants).flatMap(([, ...each]) => each)];
-  const files = testFiles();
-  expect(places.filter((place) => !files.some((path) => path.startsWith(place)))).toEqual([]);
+test('a new folder of tests must get a job, and no job names a folder that is gone', () => {
+  expect(() => jobOf('test/new/idea.test.ts')).toThrow('Add the folder test/new to test/jobs.ts');
+  const folders = Object.values(foldersByJob).flat();
+  expect(folders.filter((folder) => !files.some((path) => path.startsWith(`${folder}/`)))).toEqual([]);
 });
 
-test('daily tests start only git and the shell, which npm needs too', () => {
-  const inTier = (tier: string) => programsOf(testFiles().filter((path) => tierOf(path) === tier));
-  expect(inTier('rest')).toEqual(expect.arrayContaining(['chromium', 'cc', 'tar']));
-  expect(inTier('daily').filter((program) => !['git', 'sh'].includes(program))).toEqual([]);
+test.each(jobsWithOnlyNodeAndGit)('the job %s starts only git and the shell, which npm needs too', (job) => {
+  expect(programsOf(job).filter((program) => !['git', 'sh'].includes(program))).toEqual([]);
 });
 
-test('a long run sets every variable that makes a test longer, for every file that reads it', () => {
-  const others = /^(PATH|CHROME_BIN|NEWEST_NODE_BIN|TERCET_ENGINES|NO_COLOR|UPDATE_\w+|VITEST_\w+|\w+_PATIENCE_MS)$/;
-  const variablesIn = (path: string) =>
-    [...(texts.get(path) ?? '').matchAll(/process\.env\.([A-Z_]+)/g)].map(([, name]) => name!);
-  const isSet = (name: string, path: string) => longVariants[name]?.slice(1).some((place) => path.startsWith(place));
-  const switches = new Map(
-    [...texts.keys()].map((path) => [path, variablesIn(path).filter((name) => !others.test(name))]),
+test('only the job platforms needs a browser or another server', () => {
+  const large = ['chromium', 'weed'];
+  expect(programsOf('platforms')).toEqual(expect.arrayContaining(large));
+  const others = [...programsOf('processes'), ...programsOf('measurements')];
+  expect(others.filter((program) => large.includes(program))).toEqual([]);
+});
+
+test('a long run takes the files that ask for its switch, also through a helper, and those with random cases', () => {
+  const long = includedIn('long');
+  expect(long).toContain('test/end-to-end/limits.test.ts');
+  expect(long).toContain('test/strategies/single-leader.test.ts');
+  expect(long).toContain('test/client/failover-laws.test.ts');
+  expect(long).not.toContain('test/docs.test.ts');
+});
+
+test('no other variable decides how much a test does', () => {
+  const known = /^(PATH|\w+_BIN|TERCET_(ENGINES|SEED)|NO_COLOR|UPDATE_\w+|VITEST_\w+|\w+_PATIENCE_MS)$/;
+  const others = [...loadedBy(files)].flatMap((path) =>
+    [...(texts.get(path) ?? '').matchAll(/process\.env\.([A-Z_]+)/g)]
+      .filter(([, name]) => !known.test(name!))
+      .map(([, name]) => `${name} in ${path}`),
   );
-  const forgotten = testFiles().flatMap((path) =>
-    loadedBy([path])
-      .flatMap((loaded) => switches.get(loaded) ?? [])
-      .filter((name) => !isSet(name, path))
-      .map((name) => `${name} in ${path}`),
-  );
-  expect(forgotten).toEqual([]);
+  expect(others).toEqual(['TERCET_LONG in test/cases.ts']);
 });

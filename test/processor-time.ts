@@ -1,5 +1,5 @@
 /**
- * Notes the processor time of each test file for the closing report. A file with far more wall time than processor time waits, and
+ * Notes the processor time of each test file for file-times.ts. A file with far more wall time than processor time waits, and
  * shorter waits gain nothing in a file that computes.
  */
 

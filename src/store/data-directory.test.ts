@@ -76,12 +76,18 @@ test('a file in the place of the directory is said to be none', async () => {
   await expect(openLevelDbStore(join(parent, 'deep'), options)).rejects.toMatchObject({ kind: 'not_a_directory' });
 });
 
-test('a directory that may not be read is said to be so', async (context) => {
-  if (process.getuid?.() === 0) return context.skip('root may read everything');
+test('a directory that may not be read is said to be so', async () => {
   await openDataDirectory(directory, options);
   await chmod(directory, 0o000);
-  await expect(openLevelDbStore(directory, options)).rejects.toMatchObject({ kind: 'not_permitted' });
-  await chmod(directory, 0o700);
+  // Root may read everything.
+  const isRoot = process.getuid?.() === 0;
+  if (isRoot) process.seteuid!('nobody');
+  try {
+    await expect(openLevelDbStore(directory, options)).rejects.toMatchObject({ kind: 'not_permitted' });
+  } finally {
+    if (isRoot) process.seteuid!(0);
+    await chmod(directory, 0o700);
+  }
 });
 
 test('a directory of a newer version is refused, naming that version', async () => {

@@ -160,21 +160,21 @@ describe.each(engines)('%s', (engine) => {
       await shown(page, 'notes.sync').toMatchObject({ state: 'synced', isFilled: true });
     });
 
-  // skip: the messages between tabs do not depend on the engine.
-  it.runIf(engine === 'chromium')('syncs the documents of all tabs, when each has another selector', async () => {
-    const { name, remote, tab } = await app('&own=unused');
-    await remote.bulk([0, 1, 2].map((n) => ({ _id: `${n}`, n })));
-    const syncedIds = (options: object) => `(async (view) => {
+  if (runsIn('chromium'))
+    it('syncs the documents of all tabs, when each has another selector', async () => {
+      const { name, remote, tab } = await app('&own=unused');
+      await remote.bulk([0, 1, 2].map((n) => ({ _id: `${n}`, n })));
+      const syncedIds = (options: object) => `(async (view) => {
       await view.synced();
       return Array.fromAsync(view.all(), ({ _id }) => _id);
     })(device.database('${name}', ${JSON.stringify(options)}))`;
-    const first = await tab();
-    await signIn(first);
-    expect(await first.evaluate(syncedIds({ selector: { n: 0 } }))).toEqual(['0']);
-    expect(await (await tab()).evaluate(syncedIds({ selector: { n: 1 } }))).toEqual(['1']);
-    expect(await (await tab()).evaluate(syncedIds({}))).toEqual(['0', '1', '2']);
-    expect(await first.evaluate(syncedIds({ selector: { n: 0 } }))).toEqual(['0']);
-  });
+      const first = await tab();
+      await signIn(first);
+      expect(await first.evaluate(syncedIds({ selector: { n: 0 } }))).toEqual(['0']);
+      expect(await (await tab()).evaluate(syncedIds({ selector: { n: 1 } }))).toEqual(['1']);
+      expect(await (await tab()).evaluate(syncedIds({}))).toEqual(['0', '1', '2']);
+      expect(await first.evaluate(syncedIds({ selector: { n: 0 } }))).toEqual(['0']);
+    });
 
   it('fills itself again when the browser deletes its storage, and keeps what an open tab has not sent', async () => {
     const { name, origin, remote, syncedTab } = await app();
@@ -332,27 +332,27 @@ describe.each(engines)('%s', (engine) => {
       await shown(page, 'count()').toBe(2);
     }, 120_000);
 
-  // skip: the messages between tabs do not depend on the engine.
-  it.runIf(engine === 'chromium')('stores the batches that reach another tab, and makes no request', async () => {
-    const { syncedTab, tab } = await app();
-    // This tab holds the connection, and does not open the second tab's database.
-    await syncedTab();
-    await expect.poll(() => world.waiting).toBe(1);
-    const { name, remote } = await world.database();
-    const second = await tab(`&own=${name}`);
-    await second.evaluate('notes.synced()');
-    let n = 0;
-    const pullsForAnEdit = async () => {
-      world.requests.length = 0;
-      await remote.update('b', patch({ n: ++n }));
-      await shown(second, "notes.get('b').then((note) => note?.n)").toBe(n);
-      return world.requests.filter((request) => request.startsWith(`/${name}/_sync`)).length;
-    };
-    await expect.poll(pullsForAnEdit).toBe(0);
-    for (const _ of upTo(3)) expect(await pullsForAnEdit()).toBe(0);
-    // A new tab has a connection until it hears of the older claim.
-    await expect.poll(() => world.waiting).toBe(1);
-  });
+  if (runsIn('chromium'))
+    it('stores the batches that reach another tab, and makes no request', async () => {
+      const { syncedTab, tab } = await app();
+      // This tab holds the connection, and does not open the second tab's database.
+      await syncedTab();
+      await expect.poll(() => world.waiting).toBe(1);
+      const { name, remote } = await world.database();
+      const second = await tab(`&own=${name}`);
+      await second.evaluate('notes.synced()');
+      let n = 0;
+      const pullsForAnEdit = async () => {
+        world.requests.length = 0;
+        await remote.update('b', patch({ n: ++n }));
+        await shown(second, "notes.get('b').then((note) => note?.n)").toBe(n);
+        return world.requests.filter((request) => request.startsWith(`/${name}/_sync`)).length;
+      };
+      await expect.poll(pullsForAnEdit).toBe(0);
+      for (const _ of upTo(3)) expect(await pullsForAnEdit()).toBe(0);
+      // A new tab has a connection until it hears of the older claim.
+      await expect.poll(() => world.waiting).toBe(1);
+    });
 
   if (runsIn('chromium'))
     it('gives up a write that waits for a storage which another page holds, and stores nothing of it', async () => {

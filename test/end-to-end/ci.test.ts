@@ -1,21 +1,25 @@
-/** `.ci/run` on a machine whose programs are stand-ins. */
+/** `.ci/run` on a machine whose programs are stand-ins, and the workflows that call it. */
 
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { jobs } from '../jobs.ts';
 import { root } from './build.ts';
 
-const script = join(root, '.ci', 'run');
-const real = ['bash', 'awk', 'dirname', 'mktemp', 'rm', 'tee'];
-const needed = [...readFileSync(script, 'utf8').matchAll(/\[([\w-]+)\]=/g)].map(([, name]) => name!);
+const real = ['bash', 'awk', 'dirname', 'env', 'mktemp', 'rm', 'tee'];
+const standIns = [
+  ...['node', 'git', 'curl', 'tar', 'mount', 'cc', 'prlimit', 'apt-get', 'dpkg', 'sudo'],
+  ...['Xvfb', 'chromium', 'chromium-headless-shell', 'firefox', 'nginx', 'couchdb', 'weed'],
+];
 
-/** `daily`, `rest` and `micromamba` say as shell commands what the two tiers and that program do. */
+/** `quick`, `others` and `micromamba` say as shell commands what `npm test`, the other runs and that program do. */
 function runWith({
-  daily = 'echo 5 passed, 0 failed',
-  rest = 'echo 7 passed, 0 failed, 2 skipped',
-  micromamba = '',
+  argv = [] as readonly string[],
+  quick = 'echo 5 passed, 0 failed',
+  others = 'echo 10 passed, 0 failed, 2 skipped',
+  micromamba = 'exit 1',
   without = '',
 }) {
   const bin = mkdtempSync(join(tmpdir(), 'tercet-ci-'));
@@ -23,53 +27,74 @@ function runWith({
   const program = (name: string, body = '') => writeFileSync(join(bin, name), `#!/bin/sh\n${body}\n`, { mode: 0o755 });
   for (const name of real)
     symlinkSync(execFileSync('sh', ['-c', `command -v ${name}`], { encoding: 'utf8' }).trim(), join(bin, name));
-  for (const name of [...needed, 'apt-get', 'sudo']) if (name !== without) program(name);
-  program('npm', `echo "npm $*"; if [ "$1" = test ]; then ${daily}; else ${rest}; fi`);
-  if (micromamba !== '') program('micromamba', micromamba);
-  const { status, stdout, stderr } = spawnSync(script, { env: { PATH: bin }, encoding: 'utf8' });
+  for (const name of standIns) if (name !== without) program(name);
+  program('npm', `echo "npm $*"; if [ "$1" = test ]; then ${quick}; else ${others}; fi`);
+  program('micromamba', micromamba);
+  const env = { PATH: bin, NEWEST_NODE_BIN: 'node' };
+  const { status, stdout, stderr } = spawnSync(join(root, '.ci', 'run'), argv, { env, encoding: 'utf8' });
   const lines = stdout.trim().split('\n');
   return {
     status,
     stderr,
     calls: lines.filter((line) => line.startsWith('npm ')),
-    lines,
+    summary: lines.slice(lines.lastIndexOf('') + 1),
     last: lines.at(-1),
   };
 }
 
+const projectsOf = (calls: readonly string[]) => calls.join().match(/(?<=--project=)\w+/g);
+
 // skip: the script is for Debian
 describe.skipIf(process.platform !== 'linux')('.ci/run', () => {
-  const calls = ['npm test', 'npm run test:rest'];
+  test('runs `npm test` and each other job once, and ends with their sum', () => {
+    const { calls, last, status } = runWith({});
+    expect([status, calls[0], last]).toEqual([0, 'npm test', '45 passed, 0 failed, 8 skipped']);
+    expect(projectsOf(calls)).toEqual(jobs.filter((job) => job !== 'quick'));
+  });
 
-  test('runs each tier once, and ends with their sum', () => {
-    expect(runWith({})).toMatchObject({ status: 0, calls, last: '12 passed, 0 failed, 2 skipped' });
+  test('runs one job without the programs of the others', () => {
+    const calls = ['npm run test:all -- --project=cluster'];
+    expect(runWith({ argv: ['cluster'], without: 'cc' })).toMatchObject({ status: 0, calls });
+  });
+
+  test('runs the long variants of every job', () => {
+    const { calls } = runWith({ argv: ['--long'] });
+    expect(projectsOf(calls.filter((call) => call.startsWith('npm run test:long')))).toEqual(jobs);
+  });
+
+  test('refuses an unknown job, and names the known ones', () => {
+    const stderr = expect.stringMatching(/"clusters" is no job.* platforms /s);
+    expect(runWith({ argv: ['core', 'clusters'] })).toMatchObject({ status: 2, calls: [], stderr });
   });
 
   test.each([
-    ['tests fail', 'echo 3 passed, 2 failed; exit 1', '10 passed, 2 failed, 2 skipped'],
-    ['the check of types fails', 'exit 1', '7 passed, 1 failed, 2 skipped'],
-  ])('goes on, and fails in the end, when %s', (_what, daily, last) => {
-    expect(runWith({ daily })).toMatchObject({ status: 1, calls, last });
+    ['a test fails', 'FAILED: a test', 'echo 3 passed, 2 failed; exit 1', '43 passed, 2 failed'],
+    ['a test is skipped', 'NOT TESTED HERE: a test', 'echo 3 passed, 0 failed', '43 passed, 1 failed'],
+    ['the check of types fails', 'FAILED: tsc', 'exit 1', '40 passed, 1 failed'],
+  ])('goes on, and fails in the end with the reason, when %s', (_what, reason, end, sum) => {
+    const { last, status, summary } = runWith({ quick: `echo ${reason}; ${end}` });
+    expect([status, ...summary.slice(0, 2), last]).toEqual([1, 'FAILED: npm test', reason, `${sum}, 8 skipped`]);
   });
 
-  test('installs SeaweedFS for the second tier, and says so when it cannot', () => {
-    const install = '[ "$8" != seaweedfs ] || { /bin/mkdir -p "$5/bin"; /bin/ln -s /bin/echo "$5/bin/weed"; }';
-    expect(runWith({ micromamba: install, rest: 'weed 1 passed, 0 failed' }).last).toBe('6 passed, 0 failed');
-    expect(runWith({ micromamba: 'exit 1' }).stderr).toContain('Could not install SeaweedFS.');
-  });
-
-  test('repeats the failures of the first tier at the end', () => {
-    const { lines } = runWith({ daily: 'echo FAILED: a test; echo 3 passed, 1 failed; exit 1' });
-    expect(lines.slice(-3, -1)).toEqual(['FAILED: npm test', 'FAILED: a test']);
+  test('installs SeaweedFS for its job', () => {
+    const micromamba = '/bin/mkdir -p "$5/bin"; /bin/ln -s /bin/echo "$5/bin/weed"';
+    const run = runWith({ argv: ['platforms'], without: 'weed', micromamba, others: 'weed 1 passed, 0 failed' });
+    expect(run.last).toBe('1 passed, 0 failed');
   });
 
   test.each([
-    ['git', []],
-    ['cc', ['npm test']],
-  ])('fails when %s cannot be installed, before the tier that needs it', (without, calls) => {
-    expect(runWith({ without })).toMatchObject({
-      ...{ status: 1, calls, last: '0 passed, 1 failed' },
+    ['git', 'core'],
+    ['cc', 'processes'],
+    ['weed', 'platforms'],
+  ])('fails when %s cannot be installed for the job %s', (without, job) => {
+    expect(runWith({ argv: [job], without })).toMatchObject({
+      ...{ status: 1, calls: [], last: '0 passed, 1 failed' },
       stderr: expect.stringContaining(`${without} is missing`),
     });
+  });
+
+  test('runs the same tests by the jobs of the workflow', () => {
+    const [, matrix] = /job: \[(.*)\]/.exec(readFileSync(join(root, '.github/workflows/tests.yml'), 'utf8'))!;
+    expect(runWith({ argv: matrix!.split(', ') }).calls).toEqual(runWith({}).calls);
   });
 });

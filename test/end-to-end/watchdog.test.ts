@@ -14,7 +14,7 @@ test('a file that blocks its thread fails by its name, and the other files run',
       import { closingLine } from '../../test/closing-line.ts';
       export default { test: {
         globals: true, isolate: false, maxWorkers: 2, provide: { fileTimeoutMs: 5_000 },
-        setupFiles: ['../../test/watchdog.ts'], reporters: [closingLine({ files: [], isLong: true })],
+        setupFiles: ['../../test/watchdog.ts'], reporters: [closingLine()],
       } };`,
   };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
