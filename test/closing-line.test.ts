@@ -63,6 +63,12 @@ test('the file whose worker died is named', () => {
   ]);
 });
 
+test('the tests of the strategies are named when they have passed', () => {
+  const results = [{ state: 'passed' }, { state: 'failed', errors: [] }] as const;
+  const lines = report([moduleOf(results, { path: 'test/strategies/leaderless.test.ts' })]);
+  expect(lines.filter((line) => line.startsWith('✓'))).toEqual(['✓ leaderless: test 0']);
+});
+
 test('a failure names its cause', () => {
   const error = new Error('fetch failed', { cause: new Error('other side closed') });
   expect(report([], [error])[0]).toContain('fetch failed (caused by other side closed)');

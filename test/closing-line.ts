@@ -26,6 +26,7 @@ export function closingLine(): Reporter {
         ...unhandledErrors.map((error) => failure(outsideOfTests(modules), [error])),
       ];
       const left = count('skipped') > 0 ? `, ${count('skipped')} skipped` : '';
+      for (const line of tests.flatMap(shownStrategy).sort()) console.log(line);
       const long = tests.filter((test) => skipReasonOf(test) === onlyInLongRuns).length;
       if (long > 0) console.log(`LEFT OUT: ${long} of the tests (${onlyInLongRuns})`);
       // The person who chose tests by their names knows that there are others.
@@ -51,6 +52,12 @@ function failure(where: string, [error]: readonly TestError[]): string {
   const values = isCut ? ` (got ${short(error?.actual)}, wanted ${short(error?.expected)})` : '';
   const cause = error?.cause?.message ? ` (caused by ${short(error.cause.message)})` : '';
   return `FAILED: ${where}: ${short(error?.message)}${values}${cause}`;
+}
+
+/** A newcomer would not find these few tests among thousands. */
+function shownStrategy(test: TestCase): readonly string[] {
+  const [, name] = /^test\/strategies\/(.*)\.test\.ts$/.exec(test.module.relativeModuleId) ?? [];
+  return name !== undefined && test.result().state === 'passed' ? [`✓ ${name}: ${test.fullName}`] : [];
 }
 
 /** Undefined for a test that was not skipped. A whole suite can give a reason only in its name. */

@@ -69,7 +69,7 @@ export async function checkRound(nodes: readonly TestNode[], load: Load): Promis
 /** Adds the test of one fault, which prints how long writes paused. @param started gives nodes that have a ledger */
 export function testLeaderFault(fault: Fault, started: () => readonly TestNode[]): void {
   test(
-    `${fault.name}, ${rounds} times: nothing acknowledged is lost, the history is linearizable, the old leader follows`,
+    `${fault.name}: nothing acknowledged is lost, the history is linearizable, the old leader follows`,
     async () => {
       const nodes = started();
       const gapsMs: number[] = [];

@@ -53,7 +53,7 @@ function told(what: string, gapsMs: readonly number[]): string {
 
 describe.each([3, 5])('%i replicas under load', (count) => {
   test(
-    `${rounds} times a minority is killed: writes go on, nothing acknowledged is lost, hints bring back the rest`,
+    'a minority is killed: writes go on, nothing acknowledged is lost, hints bring back the rest',
     async () => {
       const nodes = await harness.startCluster(count);
       const database = `carts-${count}`;

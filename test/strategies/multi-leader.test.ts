@@ -172,7 +172,7 @@ async function linksOf(node: TestNode): Promise<readonly Link[]> {
 
 const checkedBy = (links: readonly Link[]) => links.reduce((sum, link) => sum + link.revisions_checked, 0);
 
-test('three nodes lose nothing that was answered, agree in the end, and go on from their checkpoints', async () => {
+test('each of three leaders is killed: nothing acknowledged is lost, they agree, and go on from their checkpoints', async () => {
   const nodes = await harness.startCluster(3);
   await createDatabase(nodes, 'notes', 'strategy=multi-leader');
   const load = startLoad(nodes);
