@@ -134,7 +134,17 @@ async function hasFile(node: TestNode, path: string, number: number): Promise<bo
   return (await answer.text()) === letters(number, attachmentLetters);
 }
 
-test('attachments outlive a forced promotion: what it has, what it goes on with, what only the lost majority had', async () => {
+interface Feed {
+  readonly last_seq: string;
+  readonly results: readonly { readonly id: string }[];
+}
+
+async function feedOf(node: TestNode, since = '0'): Promise<Feed> {
+  const { json } = await untilStatus(200, 'GET', `${node.url}/ledger/_changes?since=${since}`);
+  return json as unknown as Feed;
+}
+
+test('a forced promotion keeps the attachments of both sides, and an earlier sequence skips nothing at any node', async () => {
   const nodes = await harness.startCluster(3);
   await createLedger(nodes);
   const { leader } = await agreedLeader(nodes);
@@ -146,6 +156,7 @@ test('attachments outlive a forced promotion: what it has, what it goes on with,
   await left.kill();
   const alone = await put(leader, 'alone', withFile(2));
   const old = await put(leader, 'contested', { ...withFile(3), _rev: first });
+  const before = (await feedOf(leader)).last_seq;
   await Promise.all(majority.map((node) => node.kill()));
 
   await left.start();
@@ -156,6 +167,11 @@ test('attachments outlive a forced promotion: what it has, what it goes on with,
   });
   await waitUntil('it has what was everywhere', () => hasFile(left, 'everywhere/file', 1));
   await untilStatus(404, 'GET', `${left.url}/ledger/alone`);
+  // More than was lost, so that the old place exists again.
+  const written = ['new-1', 'new-2', 'new-3', 'new-4', 'new-5', 'new-6'];
+  for (const id of written) await put(left, id, {});
+  const idsSince = async (node: TestNode) => (await feedOf(node, before)).results.map(({ id }) => id);
+  expect(await idsSince(left)).toEqual(expect.arrayContaining(written));
   await put(left, 'contested', { ...withFile(4), _rev: first });
 
   await Promise.all(majority.map((node) => node.start()));
@@ -174,6 +190,12 @@ test('attachments outlive a forced promotion: what it has, what it goes on with,
   }
   await agreedLeader(nodes);
   await waitUntil('all nodes have the same changes', () => sameChanges(nodes));
+  await left.kill();
+  await left.start();
+  for (const node of nodes)
+    expect(await idsSince(node), node.name).toEqual(expect.arrayContaining([...written, 'alone']));
+  const now = (await feedOf(left)).last_seq;
+  for (const node of nodes) expect((await feedOf(node, now)).results, node.name).toEqual([]);
 }, 60_000);
 
 /** Whether the checkpoints that a device keeps in the ledger cover so many of its own documents, and all the ledger's. */
@@ -227,52 +249,4 @@ test('a live sync that moves to another node when the leader dies goes on from i
   await Promise.allSettled([after]);
   await leader.start();
   await waitUntil('all nodes have the same changes', () => sameChanges(nodes));
-}, 60_000);
-
-interface Feed {
-  readonly last_seq: string;
-  readonly results: readonly { readonly id: string }[];
-}
-
-async function feedOf(node: TestNode, since = '0'): Promise<Feed> {
-  const { json } = await untilStatus(200, 'GET', `${node.url}/ledger/_changes?since=${since}`);
-  return json as unknown as Feed;
-}
-
-test('a sequence from before a forced promotion skips nothing, at any node, and all nodes give the same again', async () => {
-  const nodes = await harness.startCluster(3);
-  await createLedger(nodes);
-  const { leader } = await agreedLeader(nodes);
-  const [left] = nodes.filter((node) => node !== leader) as [TestNode];
-  const majority = nodes.filter((node) => node !== left);
-  await put(leader, 'everywhere', {});
-  await untilStatus(200, 'GET', `${left.url}/ledger/everywhere`);
-  await left.kill();
-  for (const id of ['lost-1', 'lost-2', 'lost-3']) await put(leader, id, {});
-  const before = (await feedOf(leader)).last_seq;
-  await Promise.all(majority.map((node) => node.kill()));
-
-  await left.start();
-  await waitUntil(`${left.name} is forced`, async () => {
-    await ask('POST', `${left.url}/_cluster/promote`, { node: left.name, force: true });
-    return (await viewOf(left))?.role === 'leader';
-  });
-  // More than was lost, so that the old place exists again.
-  const written = ['new-1', 'new-2', 'new-3', 'new-4', 'new-5', 'new-6'];
-  for (const id of written) await put(left, id, {});
-  const idsSince = async (node: TestNode) => (await feedOf(node, before)).results.map(({ id }) => id);
-  expect(await idsSince(left)).toEqual(expect.arrayContaining(written));
-
-  await Promise.all(majority.map((node) => node.start()));
-  await agreedLeader(nodes);
-  await waitUntil('all nodes give the same sequences', async () => {
-    const feeds = await Promise.all(nodes.map((node) => feedOf(node)));
-    const isBack = feeds.every(({ results }) => results.some(({ id }) => id === 'lost-3'));
-    return isBack && new Set(feeds.map(({ last_seq }) => last_seq)).size === 1;
-  });
-  await left.kill();
-  await left.start();
-  for (const node of nodes) expect(await idsSince(node), node.name).toEqual(expect.arrayContaining(written));
-  const now = (await feedOf(left)).last_seq;
-  for (const node of nodes) expect((await feedOf(node, now)).results, node.name).toEqual([]);
 }, 60_000);
