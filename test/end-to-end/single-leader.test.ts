@@ -1,7 +1,7 @@
 /** Single-leader databases over real processes: one winner for each revision, leaders that leave, disks that are lost. */
 
 import { rm } from 'node:fs/promises';
-import { afterEach, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { checkLinearizability } from '../../simulation/checkers/linearizability.ts';
 import { sizeOfRun } from '../cases.ts';
 import { waitUntil } from '../waiting.ts';
@@ -14,13 +14,12 @@ const idCount = sizeOfRun(200, 1_000);
 const racesAtOnce = 20;
 
 const harness = openHarness();
-afterEach(() => harness.close());
-
-async function startLedger(): Promise<TestNode[]> {
-  const nodes = await harness.startCluster(3);
+let nodes: readonly TestNode[];
+beforeAll(async () => {
+  nodes = await harness.startCluster(3);
   await createLedger(nodes);
-  return nodes;
-}
+});
+afterAll(() => harness.close());
 
 /**
  * All nodes are asked at once to write the document, each with its own value; gives the one revision that came of it.
@@ -47,7 +46,6 @@ async function expectOneHistory(nodes: readonly TestNode[]): Promise<void> {
 }
 
 test('of three clients that write one revision at three nodes at once, exactly one succeeds', async () => {
-  const nodes = await startLedger();
   const won: { id: string; rev: string }[] = [];
   let next = 0;
   const worker = async () => {
@@ -67,7 +65,6 @@ test('of three clients that write one revision at three nodes at once, exactly o
 }, 120_000);
 
 test('a leader that is asked to stop hands over, leaves with exit code 0, and loses nothing', async () => {
-  const nodes = await startLedger();
   const { leader, term } = await agreedLeader(nodes);
   const others = nodes.filter((node) => node !== leader);
   const load = startLoad(nodes, 'leaving');
@@ -92,7 +89,6 @@ const memberNamed = async (node: TestNode, name: string) =>
   (await viewOf(node))?.nodes.filter((member) => member.name === name);
 
 test('a follower whose disk was lost comes back as somebody else, catches up, and then counts for a majority', async () => {
-  const nodes = await startLedger();
   const { leader } = await agreedLeader(nodes);
   const [wiped, other] = nodes.filter((node) => node !== leader) as [TestNode, TestNode];
   const write = (id: string) =>
