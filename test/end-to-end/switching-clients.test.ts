@@ -76,7 +76,7 @@ function pouchdb(url: string, hear: Hear): Follower {
   // Without `retry`, one error would end the sync.
   const sync = local.sync(remotePouchDB(`${url}/notes`), { live: true, pull: { filter } });
   return {
-    has: async (id) => (await local.allDocs()).rows.some((row) => row.id === id),
+    has: async (id) => (await local.allDocs({ key: id })).rows.length > 0,
     put: (_id) => local.put({ _id }),
     close: () => sync.cancel(),
   };
