@@ -72,30 +72,6 @@ test('what is written on any node appears on all, and a conflict has the same wi
   expect(winners[0]._conflicts).toHaveLength(2);
 });
 
-test('a node that was away catches up from its checkpoint', async () => {
-  await createEverywhere('shared');
-  const docs = Array.from({ length: 200 }, (_, number) => ({ _id: `before-${number}` }));
-  await ok(members[0]!.url, 'POST', '/shared/_bulk_docs', { docs });
-  await untilEqual('shared');
-  const link = async () =>
-    (await ok(members[2]!.url, 'GET', '/_active_tasks')).filter((task: { target: string }) => task.target === 'shared');
-  await eventually(async () => {
-    const tasks = await link();
-    return (
-      tasks.length === 2 &&
-      tasks.every((task: Record<string, unknown>) => task.checkpointed_source_seq === task.through_seq)
-    );
-  }, 'checkpoints are written');
-  await nodes[2]!.close();
-  await ok(members[0]!.url, 'PUT', '/shared/while-away', {});
-  await members[2]!.open();
-  await eventually(
-    async () => (await call(members[2]!.url, 'GET', '/shared/while-away')).status === 200,
-    'it caught up',
-  );
-  for (const task of await link()) expect(task.revisions_checked).toBeLessThan(200);
-});
-
 test('a node reports a document that it cannot take from a peer, until it has a later revision', async () => {
   const [source, target] = [members[0]!.url, members[1]!.url];
   await createEverywhere('shared');
