@@ -182,7 +182,7 @@ test('into the old cluster: a deleted database is back, deleted documents when t
   expect((await photo.arrayBuffer()).byteLength).toBe(large.length);
 }, 120_000);
 
-test('members get no part of a database that is being restored', async () => {
+test('a database is restored under another name, and its members get no part of it meanwhile', async () => {
   const counts = new Set<unknown>();
   let isRestored = false;
   const restoring = tercet(source, 'restore', file, '--database', 'calendar', '--as', 'watched').finally(() => {
@@ -194,14 +194,10 @@ test('members get no part of a database that is being restored', async () => {
     const { doc_count } = (await answer.json()) as { doc_count?: number };
     if (answer.ok) counts.add(doc_count);
   }
-  expect((await restoring).code).toBe(0);
+  const text = expect.stringContaining(`watched: ${(documents + 2).toLocaleString('en')} restored`);
+  expect(await restoring).toEqual({ code: 0, text });
+  expect(await contentOf(source, 'watched')).toEqual(await contentOf(source, 'calendar'));
   expect([...counts]).toEqual([(await ask(source, 'GET', '/watched')).json.doc_count]);
-}, 60_000);
-
-test('a database of the backup can have another name', async () => {
-  const { code, text } = await tercet(source, 'restore', file, '--database', 'carts', '--as', 'carts-then');
-  expect([code, text]).toEqual([0, expect.stringContaining(`carts-then: ${documents.toLocaleString('en')} restored`)]);
-  expect(await contentOf(source, 'carts-then')).toEqual(await contentOf(source, 'carts'));
 }, 60_000);
 
 test('what was interrupted, changed or made by something else is refused before anything is written', async () => {
