@@ -40,7 +40,7 @@ const changesOf = (rows: unknown, more: object = {}) => ({
 });
 const bulkGetOf = (row: unknown) => ({ bulk_get: { results: [{ id: 'one', docs: [row] }] } });
 
-describe('a source that answers nonsense', () => {
+describe('a source that answers nonsense or nothing', () => {
   test.concurrent.each([
     ['no JSON for the database', { info: '<html>' }],
     ['a list for the database', { info: [] }],
@@ -79,6 +79,17 @@ describe('a source that answers nonsense', () => {
     const refuse = (response: ServerResponse) => response.writeHead(status).end('{"error":"x","reason":"no"}');
     const double = await keep(startDouble(sourceDouble({ info: refuse })));
     expect(await pull(`${double.url}/double`).reply).toMatchObject({ status, body: { error } });
+  });
+
+  test.concurrent('a source that falls silent is given up', async () => {
+    const double = await keep(startDouble(sourceDouble({ changes: () => undefined })));
+    const { reply } = pull(`${double.url}/double`, { continuous: true, connection_timeout: 3_000 });
+    const id = (await reply).body._local_id;
+    await eventually(async () => {
+      const { history } = await ok(here.url, 'GET', `/_scheduler/jobs/${encodeURIComponent(id)}`);
+      return history.some((event: { readonly reason?: string }) => event.reason?.includes('silent for 3000 ms'));
+    }, 'the silence is noticed');
+    await ok(here.url, 'POST', '/_replicate', { cancel: true, replication_id: id });
   });
 
   test('a document that no node may take is counted, and the others arrive', async () => {
@@ -145,17 +156,6 @@ describe('a connection that breaks again and again', () => {
     });
     expect((await reply).status).toBe(202);
     await eventually(async () => (await call(target, 'GET', '')).body?.doc_count === 600, 'all documents arrive');
-  });
-
-  test('a source that falls silent is given up', async () => {
-    const double = await keep(startDouble(sourceDouble({ changes: () => undefined })));
-    const { reply } = pull(`${double.url}/double`, { continuous: true, connection_timeout: 3_000 });
-    const id = (await reply).body._local_id;
-    await eventually(async () => {
-      const { history } = await ok(here.url, 'GET', `/_scheduler/jobs/${encodeURIComponent(id)}`);
-      return history.some((event: { readonly reason?: string }) => event.reason?.includes('silent for 3000 ms'));
-    }, 'the silence is noticed');
-    await ok(here.url, 'POST', '/_replicate', { cancel: true, replication_id: id });
   });
 
   test('a source that vanishes sends the job into back-off, and the node goes on', async () => {
