@@ -56,7 +56,7 @@ const allWays = Object.keys(ways) as Way[];
 const mergingWays = allWays.filter((way) => /merge|text|fields/.test(way));
 const seeds = isLong ? Array.from({ length: 5 }, () => Math.floor(Math.random() * 1e9)) : [1];
 /** The long run takes all of the ways that a law holds for. */
-const chosen = (all: readonly Way[], ...daily: Way[]) => (isLong ? all : daily);
+const chosen = (all: readonly Way[], ...usual: Way[]) => (isLong ? all : usual);
 const soon = <Value>(read: () => Value, message = '') => expect.poll(read, { interval: 5, message });
 let databases = 0;
 

@@ -5,9 +5,10 @@ import { createHash } from 'node:crypto';
 const poolLetters = 2_000_000;
 let pool: string | undefined;
 
-/** Different for different numbers; the same for the same. `count` at most half a million. */
+/** Different for different numbers; the same for the same. A text that is longer than the pool repeats it. */
 export function letters(number: number, count: number): string {
   pool ??= makePool();
+  if (count >= poolLetters) return String(number).padEnd(count, pool);
   const from = (number * 7_919) % (poolLetters - count);
   return pool.slice(from, from + count);
 }
