@@ -1,8 +1,10 @@
 /**
  * A run of whole nodes only computes, for up to 40 seconds on a slow processor and several times as long on a shared one. Its held
- * clock ends a run that hangs. Vitest's timeout cannot end one, which would then hold the clock of the tests after it.
+ * clock ends a run that hangs. Vitest's timeout only abandons a test, so a hook stops the run before the next test begins.
  */
 
-import { expect, vi } from 'vitest';
+import { afterEach, expect, vi } from 'vitest';
+import { stopPresentRun } from './whole-nodes/machines/present-run.ts';
 
 if (expect.getState().testPath!.includes('/test/whole-nodes/')) vi.setConfig({ testTimeout: 300_000 });
+afterEach(stopPresentRun);

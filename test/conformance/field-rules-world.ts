@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { afterAll, beforeAll, expect } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
 import type { Database } from '../../src/database/database.ts';
-import { holdProcess } from '../whole-nodes/machines/held-process.ts';
+import { withHeldProcess } from '../whole-nodes/machines/held-process.ts';
 import { HeldTime } from '../whole-nodes/machines/held-time.ts';
 import type { Host } from '../whole-nodes/machines/host.ts';
 import { credentialsOf, isOk, textOf, World } from '../whole-nodes/world.ts';
@@ -41,8 +41,7 @@ export class ThreeNodes {
   /** Time passes only in here. An error in the log of a node ends the work. */
   async run(work: () => Promise<void>): Promise<void> {
     const { broken, time } = this.world;
-    const release = holdProcess(time, this.#random);
-    await time.run(Promise.race([work(), broken]), 3_600_000).finally(release);
+    await withHeldProcess(time, this.#random, () => time.run(Promise.race([work(), broken]), 3_600_000));
   }
 
   async ok(host: Host, line: string, body?: unknown): Promise<Fields> {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { SeededRandom } from '../../simulation/random.ts';
 import type { Traffic } from '../traffic.ts';
 import { layoutOf } from './layout.ts';
-import { holdProcess } from './machines/held-process.ts';
+import { withHeldProcess } from './machines/held-process.ts';
 import { HeldTime } from './machines/held-time.ts';
 import type { BrokenPromise, Excuse } from './model/broken-promise.ts';
 import { Operator } from './operator.ts';
@@ -36,8 +36,12 @@ export interface RunOptions {
   readonly onLine?: (line: string) => void;
 }
 
-export async function runPlan(plan: Plan, { hasBucket, onLine, prelude }: RunOptions = {}): Promise<Outcome> {
+export function runPlan(plan: Plan, options: RunOptions = {}): Promise<Outcome> {
   const time = new HeldTime();
+  return withHeldProcess(time, new SeededRandom(plan.seed), () => runHeld(time, plan, options));
+}
+
+async function runHeld(time: HeldTime, plan: Plan, { hasBucket, onLine, prelude }: RunOptions): Promise<Outcome> {
   const directory = mkdtempSync(join(tmpdir(), 'tercet-whole-'));
   const hasLevelDb = plan.steps.some(({ kind }) => steps.get(kind)!.needsLevelDb);
   const world = new World(time, plan.seed, layoutOf(plan.seed), directory, { hasLevelDb });
@@ -45,7 +49,7 @@ export async function runPlan(plan: Plan, { hasBucket, onLine, prelude }: RunOpt
   if (hasBucket ?? plan.steps.some(({ kind }) => steps.get(kind)!.needsBucket))
     world.cluster.options = { attachments: world.bucket.location };
   const met = new Set<string>();
-  const releases = [holdProcess(time, new SeededRandom(plan.seed)), Operator.of(world).takeProcess()];
+  const release = Operator.of(world).takeProcess();
   process.on('uncaughtException', world.fail).on('unhandledRejection', world.fail);
   try {
     await time.run(Promise.race([play(world, plan, met, prelude), world.broken])).catch(world.fail);
@@ -56,7 +60,7 @@ export async function runPlan(plan: Plan, { hasBucket, onLine, prelude }: RunOpt
     return { broken, story, excuses: world.excuses, met, passedMs, traffic: world.traffic };
   } finally {
     process.off('uncaughtException', world.fail).off('unhandledRejection', world.fail);
-    for (const release of releases) release();
+    release();
     rmSync(directory, { recursive: true, force: true });
   }
 }

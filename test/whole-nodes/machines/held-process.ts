@@ -4,17 +4,15 @@
  */
 
 import crypto from 'node:crypto';
-import { createRequire, syncBuiltinESMExports } from 'node:module';
-import timers from 'node:timers/promises';
-import threads, { type Worker } from 'node:worker_threads';
-import zlib from 'node:zlib';
+import { syncBuiltinESMExports } from 'node:module';
+import timers from 'node:timers';
+import promisedTimers from 'node:timers/promises';
 import type { SeededRandom } from '../../../simulation/random.ts';
+import { FieldWriteIdAllocator } from '../../../src/document/merge/edit-field-versions.ts';
 import { sleepOnClock } from '../../../src/runtime/sleep.ts';
 import type { HeldTime } from './held-time.ts';
-
-const levelDbBinding: Record<string, (...given: unknown[]) => unknown> = createRequire(import.meta.url)(
-  'classic-level/binding.js',
-);
+import { orderedOutsideWork } from './outside-work.ts';
+import { asPresentRun } from './present-run.ts';
 
 /** Gives each owner the members that follow it. @returns a function that takes that back */
 export function replaceProperties(...changes: readonly (readonly [owner: object, members: object])[]): () => void {
@@ -35,13 +33,30 @@ export function replaceProperties(...changes: readonly (readonly [owner: object,
   };
 }
 
+/** Holds the process during the work. @throws if `stopPresentRun` has ended the work */
+export function withHeldProcess<Result>(
+  time: HeldTime,
+  random: SeededRandom,
+  work: () => Promise<Result>,
+): Promise<Result> {
+  return asPresentRun(time, () => {
+    const release = holdProcess(time, random);
+    return work().finally(() => {
+      release();
+      // Modules remember that they have asked for an immediate, and would wait for it in later tests.
+      time.releaseImmediates();
+    });
+  });
+}
+
 /** @returns a function that gives the process its own time and chance back */
-export function holdProcess(time: HeldTime, random: SeededRandom): () => void {
+function holdProcess(time: HeldTime, random: SeededRandom): () => void {
   const bytes = (count: number) => Buffer.from(random.hex(count), 'hex');
   const getRandomValues = (view: ArrayBufferView) => {
     new Uint8Array(view.buffer, view.byteOffset, view.byteLength).set(bytes(view.byteLength));
     return view;
   };
+  const randomUUID = () => [4, 2, 2, 2, 6].map((count) => random.hex(count)).join('-');
   const { subtle } = crypto.webcrypto;
   const digest = async (name: string, data: Uint8Array) =>
     new Uint8Array(crypto.createHash(name).update(data).digest()).buffer;
@@ -54,19 +69,33 @@ export function holdProcess(time: HeldTime, random: SeededRandom): () => void {
   const pbkdf2 = (...given: [...Parameters<typeof crypto.pbkdf2Sync>, (error: null, key: Buffer) => void]) =>
     setImmediate(given[5], null, crypto.pbkdf2Sync(given[0], given[1], given[2], given[3], given[4]));
   return replaceProperties(
-    [globalThis, { ...timersOf(time), Date: dateOf(time) }],
+    [globalThis, { ...timersOf(time), Date: dateOf(time), WeakRef: StrongRef }],
     [performance, { now: time.monotonic }],
-    [timers, { setTimeout: (ms: number) => sleepOnClock(time, ms) }],
+    [timers, { setImmediate: time.immediate }],
+    [
+      promisedTimers,
+      {
+        setTimeout: (ms: number) => sleepOnClock(time, ms),
+        setImmediate: () => new Promise((resolve) => time.immediate(resolve)),
+      },
+    ],
     [AbortSignal, { timeout: (ms: number) => timeoutSignal(time, ms) }],
     [Math, { random: () => random.next() }],
-    [crypto, { randomBytes: bytes, pbkdf2 }],
+    [crypto, { randomBytes: bytes, randomUUID, pbkdf2 }],
     [crypto.webcrypto, { getRandomValues }],
     [subtle, { digest, verify }],
-    [threads.Worker.prototype, watchedThreads(time, threads.Worker.prototype)],
-    [zlib.Gzip.prototype, watchedZlib(time, zlib.Gzip.prototype)],
-    [zlib.Gunzip.prototype, watchedZlib(time, zlib.Gunzip.prototype)],
-    [levelDbBinding, watchedLevelDb(time)],
+    [FieldWriteIdAllocator.prototype, freshWriteIds(randomUUID())],
+    ...orderedOutsideWork(time),
   );
+}
+
+/** The garbage collector would decide whether a cache still has its value. */
+class StrongRef<Target> {
+  readonly deref: () => Target;
+
+  constructor(target: Target) {
+    this.deref = () => target;
+  }
 }
 
 class HeldTimer {
@@ -89,7 +118,7 @@ class HeldTimer {
   }
 }
 
-function timersOf({ after }: HeldTime) {
+function timersOf({ after, immediate }: HeldTime) {
   const clearReal = clearTimeout;
   const clear = (timer?: NodeJS.Timeout) => (timer instanceof HeldTimer ? timer.close() : clearReal(timer));
   return {
@@ -99,6 +128,7 @@ function timersOf({ after }: HeldTime) {
       const timer: HeldTimer = new HeldTimer(() => after(ms, () => timer.refresh() && work()));
       return timer;
     },
+    setImmediate: immediate,
     clearTimeout: clear,
     clearInterval: clear,
   };
@@ -117,43 +147,8 @@ function timeoutSignal({ after }: HeldTime, ms: number): AbortSignal {
   return controller.signal;
 }
 
-/** A thread of a node keeps the process alive exactly while it owes an answer, or is ending. */
-function watchedThreads({ hiddenWork }: HeldTime, { ref, unref }: Worker) {
-  return {
-    ref(this: Worker) {
-      hiddenWork.set(this, () => this.threadId !== -1);
-      ref.call(this);
-    },
-    unref(this: Worker) {
-      hiddenWork.delete(this);
-      unref.call(this);
-    },
-  };
-}
-
-/** A stream of zlib works in a thread from the moment that it takes a chunk, unless it waits for its reader. */
-function watchedZlib({ hiddenWork }: HeldTime, { _transform: transform }: zlib.Gzip) {
-  return {
-    _transform(this: zlib.Gzip, chunk: Buffer, encoding: BufferEncoding, done: (error?: Error | null) => void) {
-      hiddenWork.set(this, () => !this.destroyed && this.readableLength < this.readableHighWaterMark);
-      transform.call(this, chunk, encoding, (error) => {
-        hiddenWork.delete(this);
-        done(error);
-      });
-    },
-  };
-}
-
-/** LevelDB works in a thread while one of its native functions owes a result. */
-function watchedLevelDb({ hiddenWork }: HeldTime) {
-  const watch = (result: unknown) => {
-    if (!(result instanceof Promise)) return result;
-    hiddenWork.set(result, () => true);
-    return result.finally(() => hiddenWork.delete(result));
-  };
-  const watched = Object.entries(levelDbBinding).map(([name, call]) => [
-    name,
-    (...given: unknown[]) => watch(call(...given)),
-  ]);
-  return Object.fromEntries(watched);
+/** All nodes of a process share one allocator, which has a random name and remembers earlier runs. Its calls go to a new one. */
+function freshWriteIds(writer: string) {
+  const fresh = new FieldWriteIdAllocator(writer);
+  return { next: fresh.next.bind(fresh), continuationFor: fresh.continuationFor.bind(fresh) };
 }

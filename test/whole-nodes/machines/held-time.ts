@@ -3,11 +3,12 @@
  * no time, and a busy machine causes no time-out. Work in threads, files and zlib takes no time by this clock.
  */
 
-import { setTimeout as realTimeout } from 'node:timers';
 import { EventQueue } from '../../../simulation/event-queue.ts';
 import type { Clock } from '../../../src/runtime/ports.ts';
 import { sleepOnClock } from '../../../src/runtime/sleep.ts';
 import { drainMicrotasks } from '../../../src/runtime/time-slices.ts';
+
+const { setImmediate: realImmediate, setTimeout: realTimeout } = globalThis;
 
 const startedAt = Date.UTC(2030, 0, 1);
 /** A loop that waits for the clock without a timer would otherwise never end. */
@@ -19,6 +20,10 @@ export class HeldTime implements Clock {
   /** Work outside of the main thread that Node does not list. Each entry says whether it is running now. */
   readonly hiddenWork = new Map<object, () => boolean>();
   readonly #timers = new EventQueue();
+  readonly #turns: (() => void)[] = [];
+  readonly #immediates: (() => void)[] = [];
+  #wake = () => {};
+  #isInterrupted = false;
   #nowMs = 0;
   #jumpedMs = 0;
 
@@ -51,9 +56,39 @@ export class HeldTime implements Clock {
     this.#jumpedMs += ms;
   }
 
+  /** Like `setImmediate`, but waits for outside work. So the loading of a module, which takes no turn, races with nothing. */
+  readonly immediate = (work: (...given: unknown[]) => void, ...given: unknown[]): void => {
+    this.#immediates.push(() => work(...given));
+  };
+
+  releaseImmediates(): void {
+    for (const work of this.#immediates.splice(0)) realImmediate(work);
+  }
+
+  /** Begins outside work when all earlier work is done, so that its result arrives in an idle process. */
+  readonly beginInTurn = <Result>(begin: () => Result | Promise<Result>): Promise<Result> =>
+    this.#nextTurn()
+      .then(begin)
+      .finally(() => this.#wake());
+
+  /** Holds back the result of outside work that has just begun, until all earlier work is done. */
+  readonly endInTurn = <Result>(work: Promise<Result>): Promise<Result> => {
+    const turn = this.#nextTurn();
+    return work.finally(() => {
+      this.#wake();
+      return turn;
+    });
+  };
+
+  /** Makes the present call of {@link run} throw. */
+  interrupt(): void {
+    this.#isInterrupted = true;
+  }
+
   /** Moves the clock until the work is done. @throws when that takes the nodes longer than `ranMsMax` */
   async run<Result>(work: Promise<Result>, ranMsMax = 900_000): Promise<Result> {
     const deadline = this.ranMs + ranMsMax;
+    this.#isInterrupted = false;
     let isDone = false;
     const done = () => {
       isDone = true;
@@ -72,16 +107,33 @@ export class HeldTime implements Clock {
     return work;
   }
 
+  #nextTurn(): Promise<void> {
+    return new Promise((resolve) => this.#turns.push(resolve));
+  }
+
   async #untilIdle(): Promise<void> {
+    for (await this.#untilQuiet(); this.#turns.length > 0; await this.#untilQuiet()) this.#turns.shift()!();
+  }
+
+  /** Resolves when all work waits for a timer or a turn. */
+  async #untilQuiet(): Promise<void> {
     for (let ticks = 0, idleTicks = 0; idleTicks < 2 && ticks < ticksMax; ) {
-      await new Promise((resolve) => setImmediate(resolve));
+      await new Promise((resolve) => realImmediate(resolve));
+      if (this.#isInterrupted) throw new Error('The run was interrupted.');
       const resources = process.getActiveResourcesInfo();
       // The immediate that has just fired is still listed.
       if (resources.indexOf('Immediate') !== resources.lastIndexOf('Immediate')) {
         ticks += 1;
         idleTicks = 0;
       } else if (resources.some((kind) => awaited.test(kind)) || [...this.hiddenWork.values()].some((runs) => runs())) {
-        await new Promise((resolve) => realTimeout(resolve, 0));
+        await new Promise<void>((resolve) => {
+          this.#wake = resolve;
+          realTimeout(resolve, 0);
+        });
+        idleTicks = 0;
+      } else if (this.#immediates.length > 0) {
+        this.releaseImmediates();
+        ticks += 1;
         idleTicks = 0;
       } else idleTicks += 1;
     }
