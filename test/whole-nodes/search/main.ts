@@ -2,6 +2,7 @@
 
 import '../../compiled-threads.ts';
 import { parseArgs } from 'node:util';
+import { plantedBugs } from '../canaries/planted-bugs.ts';
 import { layoutOf } from '../layout.ts';
 import { drawPlan, parsePlan } from '../plan.ts';
 import { runPlan } from '../run.ts';
@@ -17,6 +18,7 @@ Runs whole nodes through random steps, and checks the promises of the manual. Ex
   --plan 'TEXT'  Run one plan, and tell what happens. The text is a seed, or a seed with steps: '17 cut:3+0 write:8+40'.
                  There the step "write" has the seed 8, and begins 40 ms after the cut.
   --shorten      With --plan: leave out the steps that the failure does not need.
+  --plant NAME   Put a bug of test/whole-nodes/canaries/ into the product. Without --plan, --from or --minutes, run its own plan.
   --layouts      Show the clusters and databases of the first hundred seeds, to choose one for a plan.
 `;
 
@@ -59,6 +61,15 @@ async function search(from: number, minutes: number, goesOn: boolean): Promise<b
   return failures.length === 0;
 }
 
+/** @returns the plan that catches the bug */
+function plantBug(wanted: string): string {
+  const bug = plantedBugs.find(({ name }) => name === wanted);
+  if (bug === undefined) throw new Error(`--plant needs one of ${plantedBugs.map(({ name }) => name).join(', ')}.`);
+  bug.plant();
+  print(`The bug should break "${bug.law}". Add --plant ${wanted} to the commands below.\n`);
+  return bug.plan;
+}
+
 function showLayouts(): boolean {
   for (let seed = 1; seed <= 100; seed += 1) print(`${seed} ${JSON.stringify(layoutOf(seed))}\n`);
   return true;
@@ -71,13 +82,14 @@ function run(): boolean | Promise<boolean> {
     minutes: text,
     from: text,
     plan: text,
+    plant: text,
     'go-on': flag,
     shorten: flag,
     layouts: flag,
     help: flag,
   };
   const { positionals, values } = parseArgs({ options, allowPositionals: true });
-  const { from = `${Math.floor(Math.random() * 1e9)}`, minutes = '5', plan, shorten = false } = values;
+  const { from = `${Math.floor(Math.random() * 1e9)}`, minutes = '5', shorten = false } = values;
   if (values.help) {
     print(help);
     return true;
@@ -85,6 +97,9 @@ function run(): boolean | Promise<boolean> {
   if (positionals.length > 0) throw new Error(`"${positionals[0]}" belongs to no flag: put a plan between quotes.`);
   if (!/^\d{1,15}$/.test(from)) throw new Error(`--from needs a whole number, not "${from}".`);
   if (!(Number(minutes) > 0)) throw new Error(`--minutes needs a number, not "${minutes}".`);
+  const planOfBug = values.plant === undefined ? undefined : plantBug(values.plant);
+  const searches = values.from !== undefined || values.minutes !== undefined;
+  const plan = values.plan ?? (searches ? undefined : planOfBug);
   if (shorten && plan === undefined) throw new Error('--shorten needs --plan.');
   if (values.layouts) return showLayouts();
   return plan === undefined ? search(Number(from), Number(minutes), values['go-on'] === true) : runOne(plan, shorten);

@@ -26,19 +26,14 @@ import type { World } from '../world.ts';
 export const step: Step = {
   weight: 3,
   async run(world, random) {
-    const target = world.keep('points', () => {
-      const made = new Target(world, random.fork('checks'));
-      world.endings.check.push(() => made.check());
-      return made;
-    });
+    const target = pointsTargetOf(world, random);
     const kill = new AbortController();
     const everyMs = random.between(500, 4_000);
     const running = target
       .start(random, kill.signal)
       .then((backup) => backup.runUntilAborted(everyMs, kill.signal))
       .catch((error: unknown) => {
-        const isExpected = error instanceof AnotherPointWriterError || error instanceof NodeAdminRequestError;
-        if (!isExpected && !kill.signal.aborted) world.fail(error);
+        if (!isExpectedEnd(error) && !kill.signal.aborted) world.fail(error);
         world.say(`the continuous backup ends: ${error}`);
       });
     await world.time.wait(random.between(5_000, 30_000));
@@ -46,6 +41,21 @@ export const step: Step = {
     await running;
   },
 };
+
+const isExpectedEnd = (error: unknown) =>
+  error instanceof AnotherPointWriterError || error instanceof NodeAdminRequestError;
+
+/** A local document has no row in the feed. */
+const bookmarkId = '_local/bookmark';
+
+/** The end of the run checks the points of this target. */
+export function pointsTargetOf(world: World, random: SeededRandom): Target {
+  return world.keep('points', () => {
+    const target = new Target(world, random.fork('checks'));
+    world.endings.check.push(() => target.check());
+    return target;
+  });
+}
 
 class Target {
   readonly #world: World;
@@ -88,12 +98,26 @@ class Target {
     });
   }
 
+  /** Faults and other commands may prevent the point. */
+  async tryPoint(random: SeededRandom): Promise<void> {
+    await this.start(random)
+      .then((backup) => backup.runOnce())
+      .catch((error: unknown) => {
+        if (!isExpectedEnd(error)) throw error;
+        this.#world.say(`no point: ${error}`);
+      });
+  }
+
   async check(): Promise<void> {
     const [world, random] = [this.#world, this.#random];
-    const law = 'a restored backup equals its source';
-    await world.eventually('the cluster recovers', async () =>
-      (await (await this.start(random)).runOnce()) ? undefined : 'a cluster that is well gives no complete point',
-    );
+    const law = 'a point equals a full backup';
+    await world.eventually('the cluster recovers', async () => {
+      const backup = await this.start(random);
+      // The first point of a command compares all databases. Only a later one relies on the changes that the node has noted.
+      await backup.runOnce();
+      await world.insist('admin', `PUT /_users/${bookmarkId}`, { page: random.hex(4) });
+      return (await backup.runOnce()) ? undefined : 'a cluster that is well gives no complete point';
+    });
     const full = await takeBackup(world, random);
     if (full === undefined) throw new BrokenPromise(law, 'A cluster that is well gives no whole backup.');
     const [inPoint, inFile] = [
@@ -127,15 +151,16 @@ class Target {
     return path;
   }
 
-  /** The rights and the live leaves of the run's databases, on which all replicas agree by now. */
+  /** The bookmark, and the rights and the live leaves of the run's databases, on which all replicas agree by now. */
   async #describe(file: string): Promise<string> {
     const facts: string[] = [];
     let name: string | undefined;
     for await (const { kind, text } of readBackupFileLines(file)) {
-      const { database, doc, security } = JSON.parse(text);
+      const { database, doc, local, security } = JSON.parse(text);
       if (kind === 'database') name = this.#world.databases.find((each) => each.name === database)?.name;
       if (name !== undefined && kind === 'database') facts.push(`${name} ${JSON.stringify(security)}`);
       if (name !== undefined && kind === 'doc' && !doc._deleted) facts.push(`${name}/${doc._id} ${doc._rev}`);
+      if (local?._id === bookmarkId) facts.push(`${bookmarkId} ${local.page}`);
     }
     return facts.sort().join(', ');
   }

@@ -1,0 +1,383 @@
+/** A check that has never failed proves nothing. So each law has a bug in the product, and a plan in which the bug breaks that law. */
+
+import { readBucketReferences } from '../../../src/backup/points/bucket-references.ts';
+import { PointArchive } from '../../../src/backup/points/point-archive.ts';
+import { RestoreRequestSender } from '../../../src/backup/restore/request-sender.ts';
+import { BucketConnection } from '../../../src/bucket/bucket-connection.ts';
+import { BucketMonitor } from '../../../src/bucket/bucket-monitor.ts';
+import { PreviousWrites } from '../../../src/client/previous-writes.ts';
+import { RecentDeletions } from '../../../src/database/admission/recent-deletions.ts';
+import { ConflictPolicyChooser } from '../../../src/database/conflicts/conflict-policy.ts';
+import { Database } from '../../../src/database/database.ts';
+import { Databases } from '../../../src/database/databases.ts';
+import { ReplicaChangesFeed } from '../../../src/database/feed/replica-feed.ts';
+import { AttachmentBlobStore } from '../../../src/database/storage/blobs.ts';
+import { DatabaseCompactor } from '../../../src/database/storage/compaction.ts';
+import { WriteBatch } from '../../../src/database/writing/write-batch.ts';
+import { DeviceReplicaPageIndex } from '../../../src/device/core/pages.ts';
+import { DeviceReplica } from '../../../src/device/storage/device-replica.ts';
+import { failure, toUnknownOutcomeError } from '../../../src/errors/errors.ts';
+import { handleGetBackup } from '../../../src/http/endpoints/backup.ts';
+import { ReplicationScheduler } from '../../../src/replicator/scheduler.ts';
+import { ReplicationWriteFailureCollector } from '../../../src/replicator/write-result-collector.ts';
+import { AuditTrail } from '../../../src/runtime/audit-trail.ts';
+import { ReplacedValues } from '../../../src/store/replaced-values.ts';
+import { type Law, laws } from '../model/broken-promise.ts';
+import { isCalledBy, type PlantedBug, replacing } from './plant.ts';
+
+/** Steps of one kind, with the seeds from 1 on. */
+const repeated = (kind: string, count: number, delayMs: number) =>
+  Array.from({ length: count }, (_, at) => `${kind}:${at + 1}+${delayMs}`).join(' ');
+/** Each of these steps ends before the next one begins. */
+const [edits, deletions] = [repeated('write', 6, 2_500), repeated('delete', 2, 2_500)];
+
+/** Bugs share plans, because each plan also runs without a bug. Most seeds have one node, which costs least. */
+const plans = {
+  singleLeader: `28 ${edits} attach:1+2500 attach:2+2500 transact:1+0 trespass:1+0 ${deletions}`,
+  merging: `92 ${edits} device:1+0 device:2+0 delete:1+10000 delete:2+2500`,
+  lastWriteWins: `157 ${edits}`,
+  validated: `54 cut:4+0 ${repeated('write', 12, 50)}`,
+  threeNodes: `177 ${edits} ${deletions}`,
+  readers: `28 query:1+0 poll-feed:1+0 ${edits}`,
+  device: `28 type-title:1+0 ${edits}`,
+  fields: `147 edit-fields:9+0 cut:4+2500 ${repeated('edit-fields', 12, 100)}`,
+  purges: `28 ${edits} purge:1+2500 purge:2+0 purge:3+0`,
+  replications: '28 replicate:1+0 replicate:2+0 replicate:3+0',
+  import: '28 import:1+0',
+  erasure: '28 erase-person:1+0',
+  quota: `165 ${repeated('fill-quota', 8, 500)}`,
+  backup: '28 backup:1+0 overwrite:1+0 write:1+30000 write:2+0',
+  slowBackup: '28 read-slowly:1+0',
+  points: '28 keep-points:1+0',
+  bucket: '28 sweep-bucket:1+0 share-bucket:1+0',
+  outage: `28 ${edits} ${repeated('fail-bucket', 3, 2_500)}`,
+};
+
+const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> = {
+  'acknowledged writes stay': [
+    {
+      name: 'conflict-overwrites',
+      plan: plans.singleLeader,
+      plant: replacing(
+        Database,
+        'edit',
+        (edit, database) => (edits, options) =>
+          edit(
+            edits.map((each) => ({ ...each, base: database.preview((batch) => batch.liveWinner(each.id)) })),
+            options,
+          ),
+      ),
+    },
+    {
+      name: 'last-write-loses',
+      plan: plans.lastWriteWins,
+      plant: replacing(WriteBatch, 'setHead', (setHead, batch) => (id, head) => {
+        const former = batch.head(id);
+        setHead(id, head && former?.deleted === false ? { ...head, body: former.body } : head);
+      }),
+    },
+  ],
+  'refused writes do not appear': [
+    {
+      name: 'stored-transaction-is-refused',
+      plan: plans.singleLeader,
+      plant: replacing(Database, 'transact', (transact) => async (...given) => {
+        await transact(...given);
+        throw failure('conflict', 'Document update conflict.');
+      }),
+    },
+  ],
+  'deleted revisions stay deleted': [
+    {
+      name: 'tombstone-is-not-stored',
+      plan: plans.singleLeader,
+      plant: replacing(WriteBatch, 'setHead', (setHead) => (id, head) => {
+        if (!head?.deleted) setHead(id, head);
+      }),
+    },
+    {
+      name: 'deletion-merges-as-no-change',
+      plan: plans.merging,
+      plant: replacing(Database, 'edit', (edit, database) => (edits, options) => {
+        const bodyOf = (id: string) => database.preview((batch) => batch.head(id)!.body);
+        return edit(
+          edits.map((each) => (each.deleted ? { ...each, deleted: false, body: bodyOf(each.id) } : each)),
+          options,
+        );
+      }),
+    },
+  ],
+  'purged revisions are gone': [
+    {
+      name: 'purge-leaves-head',
+      plan: plans.purges,
+      plant: replacing(WriteBatch, 'setHead', (setHead) => (id, head) => head && setHead(id, head)),
+    },
+  ],
+  'contents stay as written': [
+    {
+      name: 'attachment-buffer-is-reused',
+      plan: plans.singleLeader,
+      plant: replacing(
+        AttachmentBlobStore,
+        'read',
+        (read) =>
+          async function* (...given) {
+            for await (const chunk of read(...given)) yield Buffer.from(chunk).fill(0, 0, 1);
+          },
+      ),
+    },
+  ],
+  'fields merge by their rules': [
+    {
+      name: 'replica-ignores-field-rules',
+      plan: plans.fields,
+      plant: replacing(Database, 'fieldRules', (rules) => () => rules() && {}),
+    },
+  ],
+  'nobody conflicts with their own edits': [
+    {
+      name: 'device-forgets-its-saves',
+      plan: plans.device,
+      plant: replacing(DeviceReplica, 'writeContext', (context) => (told) => ({ ...context(told), merger: undefined })),
+    },
+  ],
+  'validation holds': [
+    {
+      name: 'node-merges-unvalidated',
+      plan: plans.validated,
+      plant: replacing(ConflictPolicyChooser, 'inForce', (_, chooser) => () => chooser.chosen),
+    },
+  ],
+  'transactions are whole': [
+    {
+      name: 'transaction-fails-halfway',
+      plan: plans.singleLeader,
+      plant: replacing(Database, 'transact', (transact) => async ({ edits, reads }, options) => {
+        await transact({ edits: edits.slice(0, 1), reads }, options);
+        throw toUnknownOutcomeError(failure('service_unavailable', 'The leader has changed.'));
+      }),
+    },
+  ],
+  'replicas agree': [
+    {
+      name: 'one-replica-drops-tombstones',
+      plan: plans.threeNodes,
+      plant: replacing(WriteBatch, 'setHead', (setHead, batch) => (id, head) => {
+        if (!head?.deleted || batch.ownNode !== 'n3') setHead(id, head);
+      }),
+    },
+  ],
+  'synced clients agree': [
+    {
+      name: 'device-skips-documents-of-others',
+      plan: plans.device,
+      plant: replacing(
+        DeviceReplicaPageIndex,
+        'plan',
+        (plan, pages) =>
+          ({ entries = [], ...change }, epoch) =>
+            plan({ ...change, entries: entries.filter(({ id, unsent }) => unsent || pages.entries.has(id)) }, epoch),
+      ),
+    },
+  ],
+  'a replication copies or names each document': [
+    {
+      name: 'replication-forgets-refused-write',
+      plan: plans.replications,
+      plant: replacing(ReplicationWriteFailureCollector, 'refuse', () => () => {}),
+    },
+  ],
+  'a replication ends with its document': [
+    {
+      name: 'scheduler-keeps-removed-job',
+      plan: plans.replications,
+      plant: replacing(ReplicationScheduler, 'remove', () => async () => {}),
+    },
+  ],
+  'an import changes only the edited cells': [
+    {
+      name: 'update-stores-numbers-as-text',
+      plan: plans.import,
+      plant: replacing(Database, 'edit', (edit) => (edits, options) => {
+        const quoted = (body: Uint8Array) => Buffer.from(String(Buffer.from(body)).replace(/":(\d+)/g, '":"$1"'));
+        return edit(
+          edits.map((each) => (each.author?.isAdmin && each.base ? { ...each, body: quoted(each.body) } : each)),
+          options,
+        );
+      }),
+    },
+  ],
+  'feeds skip nothing': [
+    {
+      name: 'feed-resumes-at-its-end',
+      plan: plans.readers,
+      plant: replacing(
+        Database,
+        'changes',
+        (changes, database) => (query) =>
+          changes(query.since === '0' ? query : { ...query, since: database.currentSequence() }),
+      ),
+    },
+  ],
+  'indexes equal a scan': [
+    {
+      name: 'built-index-counts-as-current',
+      plan: plans.readers,
+      plant: replacing(ReplicaChangesFeed, 'hasAll', () => (indexed) => indexed !== undefined),
+    },
+  ],
+  'rights hold': [
+    {
+      name: 'members-are-not-stored',
+      plan: plans.singleLeader,
+      plant: replacing(
+        Database,
+        'setSecurity',
+        (set) => (security) => set({ ...security, members: { names: [], roles: [] } }),
+      ),
+    },
+  ],
+  'the audit log is whole': [
+    {
+      name: 'purge-is-not-audited',
+      plan: plans.purges,
+      plant: replacing(AuditTrail, 'record', (record) => (change, outcome) => {
+        if (!change.action.includes('purge')) record(change, outcome);
+      }),
+    },
+  ],
+  'the audit log is true': [
+    {
+      name: 'change-is-audited-twice',
+      plan: plans.singleLeader,
+      plant: replacing(AuditTrail, 'run', (run) => (work, changesOf) => run(() => run(work, changesOf), changesOf)),
+    },
+  ],
+  'erased data is gone': [
+    {
+      name: 'erasure-skips-compaction',
+      plan: plans.erasure,
+      plant: replacing(DatabaseCompactor, 'compactFully', () => async () => true),
+    },
+  ],
+  'deleting makes room': [
+    {
+      name: 'quota-counts-old-bodies',
+      plan: plans.quota,
+      plant: replacing(DatabaseCompactor, 'request', () => () => undefined),
+    },
+  ],
+  'a backup shows one moment': [
+    {
+      name: 'snapshot-forgets-replaced-values',
+      plan: plans.slowBackup,
+      plant: replacing(ReplacedValues, 'keep', () => () => {}),
+    },
+  ],
+  'a backup names its gaps': [
+    {
+      name: 'backup-omits-last-database',
+      plan: plans.backup,
+      plant: replacing(
+        Databases,
+        'names',
+        (names) => () => (isCalledBy(handleGetBackup) ? names().slice(0, -1) : names()),
+      ),
+    },
+  ],
+  'a restored backup equals its source': [
+    {
+      name: 'restore-drops-first-of-batch',
+      plan: plans.backup,
+      plant: replacing(
+        RestoreRequestSender,
+        'write',
+        (write) => async (documents, kind) => write(kind === 'revisions' ? documents.slice(1) : documents, kind),
+      ),
+    },
+  ],
+  'a point equals a full backup': [
+    {
+      name: 'point-omits-unlisted-changes',
+      plan: plans.points,
+      plant: replacing(WriteBatch, 'recordUnlistedChange', () => () => {}),
+    },
+  ],
+  'points stay whole': [
+    {
+      name: 'sweep-ignores-backups',
+      plan: plans.bucket,
+      plant: replacing(
+        PointArchive,
+        'readTables',
+        (read) =>
+          (manifests, ...rest) =>
+            read(isCalledBy(readBucketReferences) ? [] : manifests, ...rest),
+      ),
+    },
+  ],
+  'an overwrite goes back': [
+    {
+      name: 'overwrite-keeps-newer-documents',
+      plan: plans.backup,
+      plant: replacing(RestoreRequestSender, 'compare', (compare) => async <Result>(request: object) => ({
+        ...(await compare<Result>(request)),
+        ids: [],
+      })),
+    },
+  ],
+  'only its owner changes a bucket': [
+    {
+      name: 'upload-ignores-owner',
+      plan: plans.bucket,
+      plant: replacing(BucketMonitor, 'mayUpload', () => async () => true),
+    },
+  ],
+  'the cluster recovers': [
+    {
+      name: 'bucket-outage-never-ends',
+      plan: plans.outage,
+      plant: replacing(
+        BucketConnection,
+        'probeRead',
+        (probe, { outage }) =>
+          (read) =>
+            outage ? Promise.reject(outage) : probe(read),
+      ),
+    },
+  ],
+  'no request gets 500': [
+    {
+      name: 'intact-attachment-fails-checksum',
+      plan: plans.singleLeader,
+      plant: replacing(
+        Database,
+        'storeBlob',
+        () => () => Promise.reject(failure('damaged_data', 'The checksum is wrong.')),
+      ),
+    },
+  ],
+  'nodes log no error': [
+    {
+      name: 'background-measurement-fails',
+      plan: plans.quota,
+      plant: replacing(RecentDeletions, 'countedAfter', () => () => {
+        throw new TypeError('The list of days is empty.');
+      }),
+    },
+  ],
+  'nothing throws unexpectedly': [
+    {
+      name: 'rejection-has-no-handler',
+      plan: plans.singleLeader,
+      plant: replacing(PreviousWrites, 'write', (write) => (...given) => {
+        const written = write(...given);
+        void written.finally(() => {});
+        return written;
+      }),
+    },
+  ],
+};
+
+export const plantedBugs = laws.flatMap((law) => bugsByLaw[law].map((bug) => ({ ...bug, law })));
