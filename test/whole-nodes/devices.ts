@@ -5,7 +5,7 @@ import type { SeededRandom } from '../../simulation/random.ts';
 import { memoryStorage, openDevice, sqliteStorage } from '../../src/device/device.ts';
 import { Traffic } from '../traffic.ts';
 import { cardId } from './model/card.ts';
-import type { Revision, Write } from './model/documents.ts';
+import { mayContain, type Revision, type Write } from './model/documents.ts';
 import { difference } from './replicas.ts';
 import { credentialsOf, type Database, type Person, type World } from './world.ts';
 
@@ -54,14 +54,11 @@ function openReplica(world: World, random: SeededRandom, person: Person, databas
     world.endings.send.push(async () => {
       await untilSynced();
       for (const write of writes) {
-        if (replica.sync.refused.some(({ id }) => id === write.id))
-          write.excuse = 'the device shows the edit as refused';
         // The card's edits from before the device has heard of the rules become one, with the time of the last (modelling.md).
         const isJoined = write.id === cardId && beforeFirstSync.includes(write);
         const { beganAtMs } = isJoined ? beforeFirstSync.findLast(({ id }) => id === cardId)! : write;
         // The edits of a slow request count as later (conflicts.md).
         write.madeByMs = beganAtMs + slowestPushMs;
-        database.documents.end(write, 'acknowledged');
       }
     });
     world.endings.check.push(() =>
@@ -73,10 +70,32 @@ function openReplica(world: World, random: SeededRandom, person: Person, databas
       }),
     );
   }
-  /** The write counts as acknowledged once the device has synced at the end. */
+  /** Tells the model of a write on the revision that the device shows. */
+  const begin = (kind: Write['kind'], read: Revision) => {
+    const write = database.documents.begin(
+      kind,
+      read,
+      replica.sync.state === 'synced' ? world.contact.shownUntilMs : 0,
+    );
+    write.isOfDevice = true;
+    return write;
+  };
+  /** The write counts as acknowledged once the device has sent all its edits. */
   const expectSynced = (write: Write) => {
+    if (person === 'cleo') return;
     writes.push(write);
     if (!replica.sync.isFilled) beforeFirstSync.push(write);
+    const refusedEarlier = replica.sync.refused.map(({ rev }) => rev);
+    const endIfSent = () => {
+      if (replica.sync.unsent > 0) return;
+      unsubscribe();
+      const refused = replica.sync.refused.filter(({ rev }) => write.kind === 'edit' || !refusedEarlier.includes(rev));
+      if (refused.some(({ document }) => mayContain(document as Revision, write)))
+        write.excuse = 'the device shows the edit as refused';
+      database.documents.end(write, 'acknowledged');
+    };
+    const unsubscribe = replica.subscribe(endIfSent);
+    endIfSent();
   };
-  return { replica, expectSynced, traffic };
+  return { replica, begin, expectSynced, traffic };
 }

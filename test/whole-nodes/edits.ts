@@ -66,12 +66,13 @@ export async function readAndWrite(
 ): Promise<void> {
   const { tercet, who } = clientOf(world, random, person);
   const calls = tercet.database(database.name);
+  const { shownUntilMs } = database.documents;
   const found = await orError(calls.get(id));
   if (found instanceof TercetError) return world.say(`${who} cannot read ${id}: ${found.message}`);
   const read = (found ?? { _id: id }) as Revision;
   world.see(database, read);
   await world.time.wait(random.pick([1, 1, 20, 2_000]));
-  const write = database.documents.begin(kind, read);
+  const write = database.documents.begin(kind, read, shownUntilMs);
   const sent = send(calls, read, write);
   if (sent === undefined) return database.documents.end(write, 'refused');
   const result = await orError(sent);

@@ -68,8 +68,7 @@ export async function removeMember(
   const isBack = (await kindsOfMembers(world)).has(host.name);
   if (isBack) await changeMembers(world, random, ['remove', host.name], isGone);
   // The manual names a node that is unreachable, and one that restarts during its removal.
-  if (wasDisturbed || isBack)
-    operator.mayLoseUncopied('a node was removed without its data', ({ documents }) => documents.trustsOneDisk);
+  if (wasDisturbed || isBack) await operator.mayLoseUncopied('a node was removed without its data', host);
   await promoteLearners(world, random);
 }
 

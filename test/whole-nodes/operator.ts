@@ -2,17 +2,16 @@
 
 import type { SeededRandom } from '../../simulation/random.ts';
 import { runStatusCommand } from '../../src/cli/status.ts';
-import { OptionsError } from '../../src/config/config.ts';
 import { admin } from './machines/cluster.ts';
 import { replaceProperties } from './machines/held-process.ts';
 import type { Host } from './machines/host.ts';
 import type { Excuse } from './model/broken-promise.ts';
-import type { Database, World } from './world.ts';
+import { copyMsMax } from './model/contact.ts';
+import { tokensAt } from './replicas.ts';
+import type { World } from './world.ts';
 
 type Command = (words: readonly string[]) => Promise<number>;
 
-/** More than the two seconds in which a right ends, and than replication takes on a healthy network. */
-const calmMs = 3_000;
 const stallMs = 3_000;
 
 export class Operator {
@@ -25,8 +24,6 @@ export class Operator {
   #said = '';
   #changing = Promise.resolve();
   readonly #faults = { begun: 0, ended: 0 };
-  /** The writes that were acknowledged before this moment have had the time to reach all replicas. */
-  #calmAtMs = 0;
 
   constructor(world: World) {
     this.#world = world;
@@ -79,13 +76,9 @@ export class Operator {
   /** Runs a command again until it exits with 0, as the manual says to do after an interruption. */
   async insist(command: Command, random: SeededRandom, ...words: readonly string[]): Promise<void> {
     const world = this.#world;
-    await world.eventually('the cluster recovers', async () => {
-      const { code } = await this.run(command, random.pick(world.cluster.members), ...words).catch((error: unknown) => {
-        // `restore --replace` begins with a database that has `fields` only when the releases of all nodes are known.
-        if (error instanceof OptionsError && error.message.includes('no answer from')) return { code: 2 };
-        throw error;
-      });
-      return code === 0 ? undefined : `tercet ${command.name} keeps exiting with ${code}`;
+    await world.despiteFaults(async () => {
+      const { code, said } = await this.run(command, random.pick(world.cluster.members), ...words);
+      return code === 0 ? undefined : `tercet ${command.name} exits with ${code}: ${said}`;
     });
   }
 
@@ -103,28 +96,26 @@ export class Operator {
 
   /** Resolves when all has been well for a while, so that every node knows what was acknowledged before the call. */
   async untilCalm(): Promise<void> {
-    const { time } = this.#world;
+    const { contact, time } = this.#world;
     for (;;) {
       await this.untilWell();
       const [sinceMs, hadFaults] = [time.monotonic(), this.faultsSince()];
-      await time.wait(calmMs);
+      await time.wait(copyMsMax);
       await this.untilWell();
-      if (hadFaults()) continue;
-      this.#calmAtMs = sinceMs;
-      return;
+      if (!hadFaults()) return contact.noteCalm(sinceMs);
     }
   }
 
   /** Members and disks change one at a time. */
   change(work: () => Promise<void>): Promise<void> {
-    this.#changing = this.#changing.then(work);
+    this.#changing = this.#changing.then(() => this.#world.contact.disturb('change', work));
     return this.#changing;
   }
 
   /** Runs work during which the cluster is not calm. */
   async fault(work: () => Promise<void>): Promise<void> {
     this.#faults.begun += 1;
-    await work();
+    await this.#world.contact.disturb('fault', work);
     this.#faults.ended += 1;
   }
 
@@ -143,10 +134,19 @@ export class Operator {
     return true;
   }
 
-  /** Excuses the loss of writes that may not have been copied yet. */
-  mayLoseUncopied(excuse: Excuse, isAtRisk: (database: Database) => boolean): void {
+  /** Excuses each write that may have been only on this machine's disk: the write is recent, and no other node shows it. */
+  async mayLoseUncopied(excuse: Excuse, lost: Host): Promise<void> {
+    const world = this.#world;
+    const [{ copiedUntilMs }, lostAtMs] = [world.contact, world.time.monotonic()];
+    const others = world.cluster.members.filter((host) => host !== lost);
     this.losses += 1;
-    for (const { documents } of this.#world.databases.filter(isAtRisk))
-      documents.mayLose(excuse, ({ endedAtMs }) => endedAtMs >= this.#calmAtMs)();
+    for (const { documents, name } of world.databases) {
+      const copied = (await Promise.all(others.map((host) => tokensAt(world, host, name)))).flat();
+      documents.loseDisk(
+        excuse,
+        ({ beganAtMs, endedAtMs, token }) =>
+          beganAtMs <= lostAtMs && endedAtMs >= copiedUntilMs && !copied.includes(token),
+      );
+    }
   }
 }

@@ -4,10 +4,8 @@ import { isDeepStrictEqual } from 'node:util';
 import { bucketChunkBytes } from '../../src/objects/content-objects.ts';
 import type { Host } from './machines/host.ts';
 import { BrokenPromise } from './model/broken-promise.ts';
-import type { Revision } from './model/documents.ts';
+import { type Revision, tokensOf } from './model/documents.ts';
 import { type Database, isOk, textOf, type World } from './world.ts';
-
-const tombstoneHorizonMs = 30 * 86_400_000;
 
 interface ChangeRow {
   readonly id: string;
@@ -34,6 +32,13 @@ async function leavesAt(world: World, host: Host, name: string): Promise<Revisio
   );
   if (leaves.includes(undefined)) return textOf(read);
   return (leaves as Revision[]).filter(({ _deleted }) => !_deleted);
+}
+
+/** The edits that a node shows in its feed. Unlike a read of a leaderless document, the feed repairs no replica. */
+export async function tokensAt(world: World, host: Host, name: string): Promise<string[]> {
+  const changes = await world.ask('admin', host, `GET /${name}/_changes?include_docs=true`);
+  const rows: { readonly doc?: Revision }[] = isOk(changes) ? changes.json.results : [];
+  return rows.flatMap(({ doc }) => (doc ? tokensOf(doc) : []));
 }
 
 /** `id rev` for each revision, in one order. */
@@ -109,16 +114,12 @@ export async function lackedOf(
   return namesOf(leaves.filter(({ _id, _rev }) => lacked[_id]?.missing.includes(_rev!)));
 }
 
-/** An edit of a document that leaderless replicas have forgotten waits for an admin. They forget nothing within the horizon. */
-export async function acceptQuarantine(world: World, name: string): Promise<void> {
+/** The revisions that wait for an admin at any node. Only a leaderless database has some. */
+export async function quarantineOf(world: World, name: string): Promise<Revision[]> {
+  const revisions: Revision[] = [];
   for (const host of world.cluster.members) {
-    const { rows = [] } = (await world.ask('admin', host, `GET /${name}/_quarantine`)).json;
-    const accept = rows.map(({ id, rev }: Record<string, string>) => ({ id, rev }));
-    if (accept.length === 0) continue;
-    if (world.time.monotonic() <= tombstoneHorizonMs) {
-      const detail = `${name} at ${host.name} has ${JSON.stringify(accept)} in quarantine, although no deletion is old`;
-      throw new BrokenPromise('acknowledged writes stay', detail);
-    }
-    await world.ask('admin', host, `POST /${name}/_quarantine`, { accept });
+    const read = async (query = '') => (await world.ask('admin', host, `GET /${name}/_quarantine${query}`)).json;
+    for (const { id, rev } of (await read()).rows ?? []) revisions.push(await read(`?id=${id}&rev=${rev}`));
   }
+  return revisions;
 }

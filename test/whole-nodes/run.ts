@@ -11,7 +11,7 @@ import { HeldTime } from './machines/held-time.ts';
 import type { BrokenPromise, Excuse } from './model/broken-promise.ts';
 import { Operator } from './operator.ts';
 import type { Plan } from './plan.ts';
-import { acceptQuarantine, agreedLeaves } from './replicas.ts';
+import { agreedLeaves, quarantineOf } from './replicas.ts';
 import { setUp } from './setup.ts';
 import { steps } from './steps.ts';
 import { World } from './world.ts';
@@ -64,7 +64,8 @@ export async function runPlan(plan: Plan, { hasBucket, onLine, prelude }: RunOpt
 async function play(world: World, plan: Plan, met: Set<string>, prelude: RunOptions['prelude']): Promise<void> {
   const hasFields = plan.steps.some(({ kind }) => steps.get(kind)!.needsFields);
   await setUp(world, layoutOf(plan.seed, hasFields));
-  await prelude?.(world);
+  // A prelude may stop nodes and cut links without telling the model.
+  if (prelude) await world.contact.disturb('fault', () => prelude(world));
   const going = new Map<Promise<void>, string>();
   for (const [place, { delayMs, kind, seed }] of plan.steps.entries()) {
     await world.time.wait(delayMs);
@@ -83,10 +84,9 @@ async function play(world: World, plan: Plan, met: Set<string>, prelude: RunOpti
   await Operator.of(world).untilCalm();
   for (const send of world.endings.send) await send();
   for (const database of world.databases) {
-    await acceptQuarantine(world, database.name);
     const leaves = await agreedLeaves(world, database);
-    // A write without an answer may have been on one disk only, in every strategy.
-    if (Operator.of(world).losses === 0) database.documents.acknowledgeBatches();
+    for (const revision of await quarantineOf(world, database.name)) database.documents.seeInQuarantine(revision);
+    database.documents.acknowledgeBatches();
     database.documents.judge(leaves);
     database.card.judge(leaves);
   }

@@ -11,6 +11,7 @@ import { Network } from './machines/network.ts';
 import { type AuditLine, AuditLog } from './model/audit-log.ts';
 import { BrokenPromise, type Excuse, type Law } from './model/broken-promise.ts';
 import { Card } from './model/card.ts';
+import { Contact } from './model/contact.ts';
 import { Documents, type Revision } from './model/documents.ts';
 import { Rights } from './model/rights.ts';
 
@@ -40,6 +41,8 @@ export type Phase = 'send' | 'check' | 'close';
 const answerMsMax = 30_000;
 /** Longer than anything that the manual lets a cluster take by itself: a switch is rolled back after five minutes. */
 const recoveryMsMax = 400_000;
+/** A node is down, lacks its peers, or has not heard of a new database. */
+const statusesOfFaults = [0, 404, 503];
 
 export function credentialsOf(who: Person | 'admin') {
   return who === 'admin' ? admin : { name: who, password: `${who}'s password` };
@@ -50,6 +53,7 @@ export class World {
   readonly network: Network;
   readonly surroundings: Surroundings;
   readonly cluster: Cluster;
+  readonly contact: Contact;
   /** Nodes use it only in a run that {@link hasBucket}. */
   readonly bucket: Bucket;
   readonly databases: Database[] = [];
@@ -73,6 +77,7 @@ export class World {
   constructor(time: HeldTime, seed: number, { regions }: Layout, directory: string, { hasLevelDb = false } = {}) {
     const random = new SeededRandom(seed);
     this.time = time;
+    this.contact = new Contact(time.monotonic);
     this.directory = directory;
     this.broken = new Promise((_, reject) => {
       this.#break = reject;
@@ -130,7 +135,7 @@ export class World {
 
   addDatabase(name: string, layout: DatabaseLayout): void {
     const count = (excuse: Excuse) => void this.excuses.push(excuse);
-    const ledger = { count, nowMs: this.time.monotonic, newToken: () => `t${++this.#tokens}` };
+    const ledger = { contact: this.contact, count, nowMs: this.time.monotonic, newToken: () => `t${++this.#tokens}` };
     const documents = new Documents(name, layout.replication, ledger);
     const rights = new Rights(name, ['anna', 'ben'], count);
     this.databases.push({ ...layout, name, documents, card: new Card(name, count), rights });
@@ -225,12 +230,22 @@ export class World {
     }
   }
 
+  /** Like {@link eventually}, for an attempt that must succeed at once in an undisturbed cluster. */
+  despiteFaults(attempt: () => Promise<string | undefined>): Promise<void> {
+    return this.eventually('the cluster recovers', async () => {
+      const beganAtMs = this.time.monotonic();
+      const complaint = await attempt();
+      if (complaint === undefined || this.contact.wasDisturbed(beganAtMs)) return complaint;
+      throw new BrokenPromise('the cluster recovers', `No fault explains this: ${complaint}`);
+    });
+  }
+
   /** Repeats a request at one member after the other, until it succeeds or gets the `other` status. */
   insist(who: Person | 'admin', line: string, body?: unknown, other?: number): Promise<Answer> {
     return this.askUntil((answer) => isOk(answer) || answer.status === other, who, line, body);
   }
 
-  /** Repeats a request at one member after the other, until its answer is as wanted. */
+  /** Repeats a request at one member after the other, until its answer is as wanted. A refusal needs a fault that explains it. */
   async askUntil(
     isWanted: (answer: Answer) => boolean,
     who: Person | 'admin',
@@ -240,8 +255,13 @@ export class World {
     const { members } = this.cluster;
     let [answer, attempts]: [Answer | undefined, number] = [undefined, 0];
     await this.eventually('the cluster recovers', async () => {
+      const beganAtMs = this.time.monotonic();
       answer = await this.ask(who, members[attempts++ % members.length]!, line, body);
-      return isWanted(answer) ? undefined : `${line}: ${textOf(answer)}`;
+      if (isWanted(answer)) return undefined;
+      const complaint = `${line}: ${textOf(answer)}`;
+      if (isOk(answer) || (statusesOfFaults.includes(answer.status) && this.contact.wasDisturbed(beganAtMs)))
+        return complaint;
+      throw new BrokenPromise('the cluster recovers', `No fault explains this: ${complaint}`);
     });
     return answer!;
   }

@@ -52,6 +52,7 @@ export const excuses = [
   'a concurrent write won',
   'a merge outlived the deletion',
   'PouchDB passed a revision on without its tallies',
+  'the edit waits in quarantine',
   'the document was purged',
   'the database was set back to a backup',
   'the device shows the edit as refused',

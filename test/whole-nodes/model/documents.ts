@@ -11,9 +11,13 @@
  * 2. No revision ever shows a refused edit.
  * 3. No live leaf consists only of edits that an acknowledged deletion saw.
  * 4. An edit that a batch has shown is durable, so it counts as acknowledged.
+ *
+ * An excuse covers one write, and needs evidence about that write. A missing token is no evidence that two writes were concurrent,
+ * because the writer after a loss misses a token too. So the model also asks contact.ts what each writer must have known.
  */
 
 import { BrokenPromise, type Excuse } from './broken-promise.ts';
+import { type Contact, copyMsMax } from './contact.ts';
 
 export interface Revision {
   readonly _id: string;
@@ -27,8 +31,11 @@ export interface Write {
   readonly id: string;
   /** A `change` leaves no token in its document, and card.ts judges it. */
   readonly kind: 'edit' | 'deletion' | 'change';
-  /** The tokens of the revision that the writer had read. */
+  /** The revision that the writer had read, and its tokens. */
+  readonly read: Revision;
   readonly seen: ReadonlySet<string>;
+  /** The writer's replica had all writes that were acknowledged before this moment. */
+  readonly knownUntilMs: number;
   /** `open`: the write may happen or not. */
   outcome: 'open' | 'acknowledged' | 'refused';
   readonly beganAtMs: number;
@@ -38,6 +45,8 @@ export interface Write {
   madeByMs?: number;
   /** A device merges the conflicts in which it has an edit. */
   isOfDevice?: boolean;
+  /** The deletion is a `remove`, which also ends the sides that lose. */
+  endsAllSides?: boolean;
   /** Why the write may be lost, although it was acknowledged. */
   excuse?: Excuse | undefined;
 }
@@ -51,16 +60,23 @@ export interface Replication {
 }
 
 export interface Ledger {
+  readonly contact: Contact;
   readonly nowMs: () => number;
   readonly newToken: () => string;
   readonly count: (excuse: Excuse) => void;
 }
 
 export const clocksDifferMsMax = 1_000;
+const tombstoneHorizonMs = 30 * 86_400_000;
 
 export function tokensOf({ _attachments = {}, text = '', ...fields }: Revision): string[] {
   const words = [...Object.keys(fields), ...Object.keys(_attachments), ...String(text).split(' ')];
   return words.filter((word) => /^t\d+$/.test(word));
+}
+
+/** Only an edit leaves a token, by which a revision shows it. */
+export function mayContain(revision: Revision, { id, kind, token }: Write): boolean {
+  return revision._id === id && (kind !== 'edit' || tokensOf(revision).includes(token));
 }
 
 export class Documents {
@@ -87,14 +103,26 @@ export class Documents {
     return this.replications.some(({ ack, strategy }) => strategy === 'multi-leader' || ack === 'async');
   }
 
-  begin(kind: Write['kind'], read: Revision): Write {
+  get isLinearizable(): boolean {
+    return this.replications.every(({ ack, strategy }) => strategy === 'single-leader' && ack !== 'async');
+  }
+
+  /** A read at a node shows the writes that were acknowledged before this moment. */
+  get shownUntilMs(): number {
+    return this.isLinearizable ? this.#ledger.nowMs() : this.#ledger.contact.shownUntilMs;
+  }
+
+  /** @param knownUntilMs the default fits a writer who has just read at a node */
+  begin(kind: Write['kind'], read: Revision, knownUntilMs = this.#ledger.contact.shownUntilMs): Write {
     const token = this.#ledger.newToken();
     const seen = new Set(tokensOf(read));
     const write: Write = {
       token,
       id: read._id,
       kind,
+      read,
       seen,
+      knownUntilMs,
       outcome: 'open',
       beganAtMs: this.#ledger.nowMs(),
       endedAtMs: Infinity,
@@ -119,6 +147,29 @@ export class Documents {
     this.#writes.forEach(excuseIfChosen);
     this.#losses.add(excuseIfChosen);
     return () => this.#losses.delete(excuseIfChosen);
+  }
+
+  /** A disk is gone, which may have had the only copy of the chosen writes. */
+  loseDisk(excuse: Excuse, isChosen: (write: Write) => boolean): void {
+    if (this.trustsOneDisk) this.mayLose(excuse, isChosen)();
+    // A write without an answer may have been on one disk only, in every strategy.
+    for (const write of this.#writes.values()) if (isChosen(write)) this.#shownInBatches.delete(write.token);
+  }
+
+  /** Excuses the edits in this revision. Leaderless replicas may hold it back only if they have forgotten a deletion of its document. */
+  seeInQuarantine(revision: Revision): void {
+    this.checkQuarantined(revision);
+    const tokens = tokensOf(revision);
+    this.mayLose('the edit waits in quarantine', ({ token }) => tokens.includes(token))();
+  }
+
+  checkQuarantined({ _id, _rev }: Revision): void {
+    const horizonMs = this.#ledger.nowMs() - tombstoneHorizonMs;
+    const mayBeForgotten = ({ beganAtMs, id, kind, outcome }: Write) =>
+      id === _id && kind !== 'edit' && outcome !== 'refused' && beganAtMs < horizonMs;
+    if ([...this.#writes.values()].some(mayBeForgotten)) return;
+    const detail = `${this.#name}/${_id} ${_rev} is in quarantine, although no deletion of it is old`;
+    throw new BrokenPromise('acknowledged writes stay', detail);
   }
 
   /** Checks a revision that a node has shown. */
@@ -168,38 +219,68 @@ export class Documents {
     for (const write of possible) {
       if (write.outcome !== 'acknowledged' || write.endedAtMs >= sinceMs || write.id !== (id ?? write.id)) continue;
       const others = possible.filter((other) => other.id === write.id);
-      const live = leaves.filter(({ _id }) => _id === write.id).map(tokensOf);
+      const live = leaves.filter(({ _id }) => _id === write.id);
       if (write.kind === 'deletion') this.#judgeDeletion(write, others, live);
-      else this.#judgeEdit(write, others, live);
+      else this.#judgeEdit(write, others, live.map(tokensOf));
     }
   }
 
   #judgeEdit(edit: Write, others: readonly Write[], live: readonly string[][]): void {
     const { id, token } = edit;
-    if (live.some((tokens) => tokens.includes(token))) return;
-    if (others.some(({ kind, seen }) => kind === 'deletion' && seen.has(token))) return;
-    const rivals = others.filter((other) => areConcurrent(other, edit));
-    const hasLaterRival = rivals.some(({ endedAtMs }) => endedAtMs + clocksDifferMsMax >= edit.beganAtMs);
-    const isOverruled = this.replications.some(
-      ({ ack, resolver }) =>
-        (resolver === 'last-write-wins' && hasLaterRival) || (ack === 'async' && rivals.length > 0),
+    const stayedOrWasDeleted = (write: Write) =>
+      live.flat().includes(write.token) ||
+      others.some(({ kind, seen }) => kind === 'deletion' && seen.has(write.token));
+    if (stayedOrWasDeleted(edit)) return;
+    const winners = others.filter(
+      (each) => each.kind === 'deletion' || stayedOrWasDeleted(each) || each.excuse !== undefined,
     );
+    // A rule discards whole revisions, so it cannot keep a later edit without the edits that this one saw.
+    const hasLiveSuccessor = live.flat().some((each) => this.#writes.get(each)!.seen.has(token));
+    const isOverruled =
+      !hasLiveSuccessor && winners.some((rival) => areConcurrent(edit, rival, others) && this.mayOverrule(rival, edit));
     const excuse = isOverruled ? 'a concurrent write won' : edit.excuse;
     if (excuse !== undefined) return this.#ledger.count(excuse);
     const detail = `${this.#name}/${id} lacks ${token}, and has ${JSON.stringify(live)}`;
     throw new BrokenPromise('acknowledged writes stay', detail);
   }
 
-  #judgeDeletion(deletion: Write, others: readonly Write[], live: readonly string[][]): void {
+  /** Whether the settings let a write discard a concurrent one. */
+  mayOverrule(rival: Write, write: Write): boolean {
+    const mayBeLater = (rival.madeByMs ?? rival.endedAtMs) + clocksDifferMsMax >= write.beganAtMs;
+    const mayHaveLostLeader = this.#ledger.contact.wasDisturbed(write.beganAtMs, write.endedAtMs + copyMsMax);
+    return this.replications.some(
+      ({ ack, resolver }) => (resolver === 'last-write-wins' && mayBeLater) || (ack === 'async' && mayHaveLostLeader),
+    );
+  }
+
+  #judgeDeletion(deletion: Write, others: readonly Write[], live: readonly Revision[]): void {
     const { id, seen, token } = deletion;
-    if (!live.some((tokens) => tokens.every((each) => seen.has(each)))) return;
-    const resolves = this.replications.some(({ resolver }) => !['keep', 'siblings'].includes(resolver));
-    const hadConflict = others.some((one) => others.some((other) => areConcurrent(one, other)));
-    const isMerged = resolves && hadConflict;
-    const excuse = deletion.excuse ?? (isMerged ? 'a merge outlived the deletion' : undefined);
-    if (excuse !== undefined) return this.#ledger.count(excuse);
-    const detail = `${this.#name}/${id} has ${JSON.stringify(live)}, although ${token} deleted ${[...seen]}`;
-    throw new BrokenPromise('deleted revisions stay deleted', detail);
+    for (const leaf of live.filter((each) => tokensOf(each).every((edit) => seen.has(edit)))) {
+      const origin = this.#originOf(leaf, deletion, others);
+      if (origin === 'other side') continue;
+      const excuse = origin === 'concurrent merge' ? 'a merge outlived the deletion' : deletion.excuse;
+      const detail = `${this.#name}/${id} has ${leaf._rev} with ${tokensOf(leaf)}, although ${token} deleted ${[...seen]}`;
+      if (excuse === undefined) throw new BrokenPromise('deleted revisions stay deleted', detail);
+      this.#ledger.count(excuse);
+    }
+  }
+
+  /** Explains a live leaf whose edits a deletion saw. */
+  #originOf(leaf: Revision, deletion: Write, others: readonly Write[]): 'other side' | 'concurrent merge' | 'returned' {
+    const has = (...resolvers: string[]) => this.replications.some(({ resolver }) => resolvers.includes(resolver));
+    const wasReplaced = pastOf(deletion, others).some(({ read }) => read._rev === leaf._rev);
+    if (wasReplaced || !has('merge', 'text', 'last-write-wins')) return 'returned';
+    const edits = others.filter(({ token }) => tokensOf(leaf).includes(token));
+    const conflicting = edits.flatMap((edit) =>
+      others.flatMap((rival) => (areConcurrent(edit, rival, others) ? [edit, rival] : [])),
+    );
+    if (conflicting.length === 0) return 'returned';
+    // The sides of a merged document have the same tokens, and differ in a field that several people change.
+    const differs = ['a', 'b', 'n'].some((field) => leaf[field] !== deletion.read[field]);
+    if (differs && has('merge', 'text') && !deletion.endsAllSides) return 'other side';
+    // A switch may bring a rule that merges old conflicts.
+    const isRecent = this.replications.length > 1 || conflicting.some((write) => !mustKnow(deletion, write));
+    return isRecent ? 'concurrent merge' : 'returned';
   }
 
   #checkRefused({ id, outcome, token }: Write): void {
@@ -208,6 +289,21 @@ export class Documents {
   }
 }
 
-function areConcurrent(one: Write, other: Write): boolean {
-  return one !== other && !one.seen.has(other.token) && !other.seen.has(one.token);
+/** A write that has an excuse may have been away for a while. */
+export function mustKnow(writer: Write, earlier: Write): boolean {
+  return earlier.endedAtMs < writer.knownUntilMs && earlier.excuse === undefined;
+}
+
+/** The write, and the edits that it saw. */
+function pastOf(write: Write, all: readonly Write[]): Write[] {
+  return all.filter((each) => each === write || write.seen.has(each.token));
+}
+
+/** Whether the writes lie on two branches, which parted because two writers could not know of each other. */
+function areConcurrent(one: Write, other: Write, all: readonly Write[]): boolean {
+  const [left, right] = [pastOf(one, all), pastOf(other, all)];
+  if (left.includes(other) || right.includes(one)) return false;
+  const onlyLeft = left.filter((write) => !right.includes(write));
+  const onlyRight = right.filter((write) => !left.includes(write));
+  return onlyLeft.some((first) => onlyRight.some((second) => !mustKnow(first, second) && !mustKnow(second, first)));
 }

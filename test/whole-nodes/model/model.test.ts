@@ -1,14 +1,17 @@
 import { describe, expect, it } from 'vitest';
 import type { Excuse } from './broken-promise.ts';
 import { Card, type CardChange } from './card.ts';
-import { Documents, type Replication, type Write } from './documents.ts';
+import { Contact } from './contact.ts';
+import { Documents, mayContain, type Replication, type Write } from './documents.ts';
 import { Rights } from './rights.ts';
 
 const breaks = (law: string) => expect.objectContaining({ law });
 
 function modelOf(replication: Replication = { strategy: 'multi-leader', resolver: 'keep' }) {
   const state = { nowMs: 0, tokens: 0, excuses: [] as Excuse[] };
+  const contact = new Contact(() => state.nowMs);
   const documents = new Documents('notes', replication, {
+    contact,
     nowMs: () => state.nowMs,
     newToken: () => `t${++state.tokens}`,
     count: (excuse) => state.excuses.push(excuse),
@@ -17,11 +20,19 @@ function modelOf(replication: Replication = { strategy: 'multi-leader', resolver
     state.nowMs += 10_000;
     documents.end(documents.begin(kind, leaf(...seen)), outcome);
   };
-  return { documents, state, write };
+  const apart = (work: () => void) => contact.disturb('fault', async () => work());
+  /** t1 and t2 create the document during a partition. */
+  const conflict = () =>
+    apart(() => {
+      write('edit', 'acknowledged');
+      write('edit', 'acknowledged');
+    });
+  return { apart, conflict, contact, documents, state, write };
 }
 
 const leaf = (...tokens: string[]) => ({
   _id: 'one',
+  _rev: tokens.join('-'),
   ...Object.fromEntries(tokens.map((token) => [token, true])),
 });
 
@@ -61,15 +72,6 @@ describe('the model of documents', () => {
       expect(() => documents.see({ _id: 'one', text })).toThrow(breaks('contents stay as written'));
   });
 
-  it('lets last-write-wins discard only the earlier of two concurrent edits, and counts that', () => {
-    const { documents, state, write } = modelOf({ strategy: 'leaderless', resolver: 'last-write-wins' });
-    write('edit', 'acknowledged');
-    write('edit', 'acknowledged');
-    documents.judge([leaf('t2')]);
-    expect(state.excuses).toEqual([expect.stringContaining('a concurrent write won')]);
-    expect(() => documents.judge([leaf('t1')])).toThrow(breaks('acknowledged writes stay'));
-  });
-
   it('excuses the writes during a loss, and none after it', () => {
     const { documents, state, write } = modelOf();
     const end = documents.mayLose('the database was set back to a backup', () => true);
@@ -79,6 +81,116 @@ describe('the model of documents', () => {
     expect(state.excuses).toHaveLength(1);
     write('edit', 'acknowledged');
     expect(() => documents.judge([])).toThrow(breaks('acknowledged writes stay'));
+  });
+});
+
+describe('the excuse of a lost edit', () => {
+  const lastWins = { strategy: 'leaderless', resolver: 'last-write-wins' } as const;
+  const async = { strategy: 'single-leader', resolver: 'keep', ack: 'async' } as const;
+  const loss = breaks('acknowledged writes stay');
+
+  it('lets last-write-wins discard only the earlier of two concurrent edits, and counts that', async () => {
+    const { conflict, documents, state } = modelOf(lastWins);
+    await conflict();
+    documents.judge([leaf('t2')]);
+    expect(state.excuses).toEqual(['a concurrent write won']);
+    expect(() => documents.judge([leaf('t1')])).toThrow(loss);
+  });
+
+  it.each([lastWins, async])('is no later writer who should have seen the edit: %j', (replication) => {
+    const { documents, write } = modelOf(replication);
+    write('edit', 'acknowledged');
+    write('edit', 'acknowledged');
+    expect(() => documents.judge([leaf('t2')])).toThrow(loss);
+  });
+
+  it('is no rival that is missing too', async () => {
+    const { conflict, documents } = modelOf(async);
+    await conflict();
+    documents.judge([leaf('t2')]);
+    expect(() => documents.judge([])).toThrow(loss);
+  });
+
+  it('is no rival while a successor of the edit stays', async () => {
+    const { conflict, documents, write } = modelOf(lastWins);
+    await conflict();
+    write('edit', 'acknowledged', 't1');
+    expect(() => documents.judge([leaf('t2'), leaf('t3')])).toThrow(loss);
+  });
+
+  it('needs a fault under `async`', () => {
+    const { documents } = modelOf(async);
+    for (const _ of [1, 2]) documents.end(documents.begin('edit', leaf()), 'acknowledged');
+    expect(() => documents.judge([leaf('t2')])).toThrow(loss);
+  });
+
+  it('covers only the edits of a refused revision', () => {
+    const { documents } = modelOf();
+    const writes = [1, 2].map(() => documents.begin('edit', leaf()));
+    expect(writes.map((write) => mayContain(leaf('t2'), write))).toEqual([false, true]);
+  });
+
+  it('covers only the edits in quarantine, and needs an old deletion of their document', () => {
+    const { documents, state, write } = modelOf({ strategy: 'leaderless', resolver: 'siblings' });
+    write('edit', 'acknowledged');
+    state.nowMs += 31 * 86_400_000;
+    write('deletion', 'acknowledged', 't1');
+    write('edit', 'acknowledged', 't1');
+    expect(() => documents.seeInQuarantine(leaf('t1', 't3'))).toThrow(loss);
+    state.nowMs += 31 * 86_400_000;
+    write('edit', 'acknowledged');
+    documents.seeInQuarantine(leaf('t1', 't3'));
+    documents.judge([leaf('t4')]);
+    expect(() => documents.judge([])).toThrow(loss);
+  });
+
+  it('covers only the edits of batches that a lost disk may have taken', () => {
+    const { documents, write } = modelOf({ strategy: 'leaderless', resolver: 'siblings' });
+    write('edit', 'open');
+    write('edit', 'open', 't1');
+    documents.seeInBatch(leaf('t1', 't2'));
+    documents.loseDisk('only the lost disk had it', ({ token }) => token === 't2');
+    documents.acknowledgeBatches();
+    documents.judge([leaf('t1')]);
+    expect(() => documents.judge([])).toThrow(loss);
+  });
+});
+
+describe('the excuse of an undone deletion', () => {
+  const undone = breaks('deleted revisions stay deleted');
+  const merge = { ...leaf('t1', 't2'), _rev: 'another merge' };
+
+  async function deletedAfterConflict(pauseMs: number) {
+    const model = modelOf({ strategy: 'multi-leader', resolver: 'merge' });
+    await model.conflict();
+    model.state.nowMs += pauseMs;
+    model.write('deletion', 'acknowledged', 't1', 't2');
+    return model;
+  }
+
+  it('covers a merge of that time, but not the deleted revision', async () => {
+    const { documents, state } = await deletedAfterConflict(0);
+    documents.judge([merge]);
+    expect(state.excuses).toEqual(['a merge outlived the deletion']);
+    expect(() => documents.judge([leaf('t1', 't2')])).toThrow(undone);
+  });
+
+  it('is no conflict that was merged long ago, although its other side may stay', async () => {
+    const { documents } = await deletedAfterConflict(60_000);
+    expect(() => documents.judge([merge])).toThrow(undone);
+    documents.judge([{ ...merge, n: 1 }]);
+  });
+});
+
+describe('the model of contact', () => {
+  it('counts on copies from before a fault, and on later ones once the nodes have caught up', async () => {
+    const { apart, contact, state } = modelOf();
+    state.nowMs = 10_000;
+    await apart(() => (state.nowMs = 50_000));
+    state.nowMs = 55_000;
+    expect([contact.copiedUntilMs, contact.wasDisturbed(54_000)]).toEqual([7_000, true]);
+    contact.noteCalm(51_000);
+    expect([contact.copiedUntilMs, contact.wasDisturbed(54_000)]).toEqual([52_000, false]);
   });
 });
 

@@ -18,10 +18,14 @@ export const step: Step = {
     if (backup === undefined) return;
     const copy = `copy-${random.hex(4)}`;
     const { losses } = operator;
+    const restore = database.documents.begin('change', { _id: copy });
     await restoreCopy(backup.file, copy);
+    database.documents.end(restore, 'acknowledged');
     world.endings.check.push(async () => {
-      if (operator.losses > losses) await restoreCopy(backup.file, copy);
-      database.documents.judge(await agreedLeaves(world, database, copy), backup.beganAtMs);
+      // If only a lost disk may have had a part of the copy, a new copy shows what the backup has.
+      const judged = operator.losses > losses && restore.excuse !== undefined ? `second-${copy}` : copy;
+      if (judged !== copy) await restoreCopy(backup.file, judged);
+      database.documents.judge(await agreedLeaves(world, database, judged), backup.beganAtMs);
     });
 
     // Only a backup at rest can be compared with its source revision by revision.

@@ -10,12 +10,11 @@ export const step: Step = {
   async run(world, random) {
     const database = random.pick(world.databases);
     const [person, id] = [drawWriter(random, database), random.pick(ids)];
-    const { expectSynced, replica, who } = deviceOf(world, random, person, database);
+    const { begin, expectSynced, replica, who } = deviceOf(world, random, person, database);
     const read = ((await replica.get(id)) ?? { _id: id }) as Revision;
     const { _id, _rev } = read;
     const deletes = _rev !== undefined && random.chance(0.25);
-    const write = database.documents.begin(deletes ? 'deletion' : 'edit', read);
-    write.isOfDevice = true;
+    const write = begin(deletes ? 'deletion' : 'edit', read);
     const result = await orError(replica.put(deletes ? { _id, _rev, _deleted: true } : editOf(random, read, write)));
     if (result instanceof Error) database.documents.end(write, 'refused');
     else expectSynced(write);

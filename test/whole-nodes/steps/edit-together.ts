@@ -18,11 +18,10 @@ export async function editTogether(world: World, random: SeededRandom, database:
     await world.time.wait(random.pick(pauses));
     for (const { replica, traffic } of devices) traffic.shows((await replica.get(id))?._rev);
     if (turn === 6) return;
-    const { expectSynced, replica, who } = devices[turn % 2]!;
+    const { begin, expectSynced, replica, who } = devices[turn % 2]!;
     const read = ((await replica.get(id)) ?? { _id: id }) as Revision;
     database.documents.see(read);
-    const write = database.documents.begin('edit', read);
-    write.isOfDevice = true;
+    const write = begin('edit', read);
     // A validation function would refuse many of the other edits.
     const { a = 0, b = 0 } = read;
     const result = await orError(replica.put({ ...editOf(random, read, write), a, b, n: random.between(3, 9), prose }));

@@ -10,10 +10,9 @@ export const step: Step = {
   weight: 2,
   async run(world, random) {
     const { members } = world.cluster;
-    await Promise.all([
-      Operator.of(world).run(runPromoteLeaderCommand, random.pick(members), random.pick(members).name),
-      administer(world, random.fork('admin')),
-    ]);
+    const promote = () =>
+      Operator.of(world).run(runPromoteLeaderCommand, random.pick(members), random.pick(members).name);
+    await Promise.all([world.contact.disturb('fault', promote), administer(world, random.fork('admin'))]);
   },
 };
 

@@ -33,8 +33,8 @@ export const step: Step = {
     const operator = Operator.of(world);
     const database = random.pick(world.databases);
     const { documents, name } = database;
-    const { losses } = operator;
-    const isIntact = () => operator.losses === losses && !documents.oldRevisionsComeFrom.has('set-back');
+    const whole = documents.begin('change', { _id: 'import' });
+    const isIntact = () => whole.excuse === undefined;
     const batch = random.hex(3);
     // The operator edits the first two rows, and people change the documents of the last two.
     const own = [`row-${batch}-1`, `row-${batch}-2`, `row-${batch}-3`] as const;
@@ -47,14 +47,16 @@ export const step: Step = {
     const file = join(world.directory, `${batch}.csv`);
     const selector = JSON.stringify({ _id: { $in: [...own, ...ids] } });
     const flags = ['--selector', selector, '--fields', '_id,_rev,n', '--plain'];
+    const { shownUntilMs } = documents;
     await operator.insist(runExportCommand, random, name, file, ...flags);
-    const rows = await editTable(world, database, file, [edited, contested, ...ids]);
+    const rows = await editTable(world, database, file, [edited, contested, ...ids], shownUntilMs);
     const rival = await changeDocument(world, random, database, contested, { n: 5 });
     await changeDocument(world, random, database, changed, {});
     await operator.untilCalm();
 
     const hadFaults = operator.faultsSince();
     const reported = await importUpdate(world, random, name, file);
+    documents.end(whole, 'acknowledged');
     // The import may report a row that it has written, if a node failed meanwhile.
     for (const [id, { write }] of rows) if (!reported.includes(id)) documents.end(write, 'acknowledged');
     if (mayHaveTwins || hadFaults() || !isIntact()) return;
@@ -86,14 +88,21 @@ async function importNewDocuments(
 }
 
 /** Edits the chosen rows, as far as the table has them. @returns these by their ids */
-async function editTable(world: World, database: Database, file: string, chosen: readonly string[]) {
+async function editTable(
+  world: World,
+  database: Database,
+  file: string,
+  chosen: readonly string[],
+  knownUntilMs: number,
+) {
   const [, ...lines] = readFileSync(file, 'utf8').trim().split(/\r?\n/);
   const table = lines.map((line) => line.split(',') as [id: string, rev: string, n: string]);
   const rows = new Map<string, EditedRow>();
   for (const [id, rev] of table.filter(([id]) => chosen.includes(id))) {
     // The table lacks the tokens, by which the model knows what the edit has seen.
     const read = await world.insist('admin', `GET /${database.name}/${id}?rev=${rev}`, undefined, 404);
-    if (isOk(read)) rows.set(id, { exported: read.json, write: database.documents.begin('edit', read.json) });
+    if (isOk(read))
+      rows.set(id, { exported: read.json, write: database.documents.begin('edit', read.json, knownUntilMs) });
   }
   const writes = [...rows.values()].map(({ write }) => write);
   const header = ['_id', '_rev', 'n', ...writes.map(({ token }) => token)];
@@ -121,7 +130,7 @@ async function changeDocument(world: World, random: SeededRandom, database: Data
 /** Runs the command until it gets to the end of the file. @returns the ids of the rows that it has left out */
 async function importUpdate(world: World, random: SeededRandom, name: string, file: string): Promise<string[]> {
   let reported: string[] = [];
-  await world.eventually('the cluster recovers', async () => {
+  await world.despiteFaults(async () => {
     const host = random.pick(world.cluster.members);
     const { code, said } = await Operator.of(world).run(runImportCommand, host, name, file, '--update');
     if (!new RegExp(`^${name}: \\d+ documents? created`, 'm').test(said)) return said;

@@ -14,12 +14,12 @@ export const step: Step = {
       const host = random.pick(cluster.members);
       await operator.take(host, async () => {
         world.say(`${host.name} loses its disk`);
-        const excuse = 'only the lost disk had it';
-        operator.mayLoseUncopied(excuse, ({ documents }) => documents.trustsOneDisk);
+        const excused = operator.mayLoseUncopied('only the lost disk had it', host);
         await host.kill();
         host.replaceDisk();
         await time.wait(random.pick([10, 2_000, 8_000]));
         await cluster.start(host);
+        await excused;
       });
     }),
 };

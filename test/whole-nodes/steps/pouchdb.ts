@@ -4,12 +4,17 @@ import PouchDB from 'pouchdb';
 import memoryAdapter from 'pouchdb-adapter-memory';
 import { editOf, ids } from '../edits.ts';
 import type { Host } from '../machines/host.ts';
-import type { Revision, Write } from '../model/documents.ts';
+import { mayContain, type Revision, type Write } from '../model/documents.ts';
 import { agreedLeaves, lackedOf } from '../replicas.ts';
 import type { Step } from '../steps.ts';
 import { credentialsOf, type Database, type World } from '../world.ts';
 
 PouchDB.plugin(memoryAdapter);
+
+interface Refusal {
+  readonly id: string;
+  readonly rev: string;
+}
 
 /** The memory adapter shares its databases within the process. */
 let opened = 0;
@@ -18,7 +23,8 @@ function openPouch(world: World, database: Database) {
   const local = new PouchDB(`whole-${++opened}`, { adapter: 'memory' });
   database.card.hasRelay = true;
   const writes: Write[] = [];
-  const denied = new Set<string>();
+  const pulled = { untilMs: 0 };
+  const denied: Refusal[] = [];
   const fetch = async (url: string, { body, headers, method }: RequestInit) => {
     const send = () => world.fetchOf('anna')(url, { body, headers: [...(headers as Headers)], method } as RequestInit);
     // PouchDB leaves a failure of its request for the database's information unhandled, but not a refusal.
@@ -27,6 +33,13 @@ function openPouch(world: World, database: Database) {
     return Object.assign(answer, { buffer: async () => Buffer.from(await answer.arrayBuffer()) });
   };
   const { name: username, password } = credentialsOf('anna');
+  const push = async (remote: typeof local) => {
+    const sent = [...writes];
+    await local.replicate.to(remote).on('denied', (refusal) => denied.push(refusal as Refusal));
+    const refused = (await Promise.all(denied.map(({ id, rev }) => local.get(id, { rev })))) as Revision[];
+    for (const write of sent)
+      if (!refused.some((revision) => mayContain(revision, write))) database.documents.end(write, 'acknowledged');
+  };
   /** @returns why the sync failed */
   const sync = async ({ url }: Host): Promise<string | undefined> => {
     const remote = new PouchDB(`${url}/${database.name}`, {
@@ -35,8 +48,10 @@ function openPouch(world: World, database: Database) {
       skip_setup: true,
     });
     try {
-      await local.replicate.to(remote).on('denied', (refusal) => denied.add((refusal as { id: string }).id));
+      await push(remote);
+      const { shownUntilMs } = world.contact;
       await local.replicate.from(remote);
+      pulled.untilMs = shownUntilMs;
       return undefined;
     } catch (error) {
       return `PouchDB does not sync ${database.name}: ${(error as Error).message ?? JSON.stringify(error)}`;
@@ -51,10 +66,7 @@ function openPouch(world: World, database: Database) {
   };
   const syncAtLast = () => world.eventually('synced clients agree', () => sync(world.cluster.members[0]!));
   world.endings.close.push(() => local.destroy());
-  world.endings.send.push(async () => {
-    await syncAtLast();
-    for (const write of writes) if (!denied.has(write.id)) database.documents.end(write, 'acknowledged');
-  });
+  world.endings.send.push(syncAtLast);
   world.endings.check.push(() =>
     world.eventually('synced clients agree', async () => {
       await syncAtLast();
@@ -64,14 +76,14 @@ function openPouch(world: World, database: Database) {
       return missing.length === 0 ? undefined : `PouchDB lacks ${missing} of ${database.name}`;
     }),
   );
-  return { local, sync, writes };
+  return { local, pulled, sync, writes };
 }
 
 export const step: Step = {
   weight: 4,
   async run(world, random) {
     const database = random.pick(world.databases);
-    const { local, sync, writes } = world.keep(`PouchDB of ${database.name}`, () => openPouch(world, database));
+    const { local, pulled, sync, writes } = world.keep(`PouchDB of ${database.name}`, () => openPouch(world, database));
     const maySync = async () =>
       random.chance(0.7) && world.say((await sync(random.pick(world.cluster.members))) ?? 'PouchDB has synced');
     await maySync();
@@ -81,7 +93,7 @@ export const step: Step = {
     } = await local.allDocs({ key: id, include_docs: true });
     const read: Revision = row?.doc ?? { _id: id };
     const deletes = read._rev !== undefined && random.chance(0.25);
-    const write = database.documents.begin(deletes ? 'deletion' : 'edit', read);
+    const write = database.documents.begin(deletes ? 'deletion' : 'edit', read, pulled.untilMs);
     const [result] = await local.bulkDocs([
       deletes ? { _id: id, _rev: read._rev, _deleted: true } : editOf(random, read, write),
     ]);

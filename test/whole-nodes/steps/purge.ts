@@ -8,7 +8,6 @@ import { ids } from '../edits.ts';
 import type { Host } from '../machines/host.ts';
 import { BrokenPromise } from '../model/broken-promise.ts';
 import { type Revision, tokensOf } from '../model/documents.ts';
-import { Operator } from '../operator.ts';
 import { agreedLeaves } from '../replicas.ts';
 import type { Step } from '../steps.ts';
 import { type Database, isOk, textOf, type World } from '../world.ts';
@@ -64,15 +63,16 @@ export const step: Step = {
   async run(world, random) {
     const [database, host] = [random.pick(world.databases), random.pick(world.cluster.members)];
     const { documents, name } = database;
-    const operator = Operator.of(world);
-    const { losses } = operator;
     const id = random.pick([...ids, `purged-${random.hex(4)}`, `purged-${random.hex(4)}`]);
     const create = ids.includes(id) ? undefined : await writeNewDocument(world, random, host, `/${name}/${id}`);
+    // The model tells whether a lost disk or a restore may have undone these requests.
+    const change = documents.begin('change', { _id: id });
     const purged = await purge(world, database, host, id);
     const again = purged.length > 0 && random.chance(0.6) ? await create?.() : undefined;
+    documents.end(change, 'acknowledged');
     if (again !== undefined) world.say(`anna writes ${name}/${id} again at ${host.name}: ${textOf(again)}`);
     world.endings.check.push(async () => {
-      if (operator.losses > losses || documents.oldRevisionsComeFrom.has('set-back')) return;
+      if (change.excuse !== undefined) return;
       if (again === undefined && documents.oldRevisionsComeFrom.size === 0) await expectGone(world, database, purged);
       if (again?.status === 201 && !(await agreedLeaves(world, database)).some(({ _id }) => _id === id))
         throw new BrokenPromise(

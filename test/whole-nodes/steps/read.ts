@@ -15,7 +15,6 @@ export const step: Step = {
     if (!isOk(answer)) return;
     const leaves = (answer.json as { ok: Revision }[]).map(({ ok }) => ok).filter(({ _deleted }) => !_deleted);
     for (const leaf of leaves) world.see(database, leaf);
-    if (documents.replications.every(({ ack, strategy }) => strategy === 'single-leader' && ack !== 'async'))
-      documents.judge(leaves, beganAtMs, id);
+    if (documents.isLinearizable) documents.judge(leaves, beganAtMs, id);
   },
 };

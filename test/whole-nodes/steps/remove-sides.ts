@@ -26,7 +26,8 @@ export const step: Step = {
     const read = await orError<Revision | undefined>(calls.get(_id) as Promise<Revision | undefined>);
     if (read instanceof Error || read === undefined) return;
     // Somebody may have resolved the conflict meanwhile, and the deletion has then seen that edit too.
-    const deletion = documents.begin('deletion', Object.assign({}, ...docs, read));
+    const deletion = (device ?? documents).begin('deletion', Object.assign({}, ...docs, read));
+    deletion.endsAllSides = true;
     const result = await orError(calls.remove({ ...read, _rev: read._rev! }));
     if (device === undefined || result instanceof Error) documents.end(deletion, outcomeOf(result));
     else device.expectSynced(deletion);

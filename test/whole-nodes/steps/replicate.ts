@@ -13,7 +13,7 @@ import { drawReplication } from '../layout.ts';
 import { type ClusterProxy, startProxy } from '../machines/proxy.ts';
 import { BrokenPromise } from '../model/broken-promise.ts';
 import { Operator } from '../operator.ts';
-import { acceptQuarantine, agreedLeaves, lackedOf } from '../replicas.ts';
+import { agreedLeaves, lackedOf, quarantineOf } from '../replicas.ts';
 import type { Step } from '../steps.ts';
 import { type Database, isOk, type World } from '../world.ts';
 import { step as restart } from './restart.ts';
@@ -31,7 +31,6 @@ interface Mirror {
   /** Of the mirror, and of the document in `_replicator`. */
   readonly name: string;
   readonly proxy: ClusterProxy;
-  readonly isLeaderless: boolean;
 }
 
 export const step: Step = {
@@ -39,7 +38,6 @@ export const step: Step = {
   async run(world, random) {
     const database = random.pick(world.databases);
     const name = `mirror-${random.hex(4)}`;
-    const { losses } = Operator.of(world);
     const { strategy } = drawReplication(random);
     // The mirror has no validation function that could forbid a merge.
     const fields = database.hasValidation ? undefined : database.replication.fields;
@@ -52,7 +50,7 @@ export const step: Step = {
     const proxy = await startProxy({ ...world.surroundings, random }, world.cluster);
     proxy.rules = random.pick(proxyRules);
     world.endings.close.push(() => proxy.close());
-    const mirror = { database, name, proxy, isLeaderless: strategy === 'leaderless' };
+    const mirror = { database, name, proxy };
     const way = random.pick(['directly', 'by a pull', 'by a push', 'by a push'] as const);
     const replication = {
       source: way === 'by a pull' ? proxy.urlOf(database.name) : database.name,
@@ -77,7 +75,6 @@ export const step: Step = {
       await writeNewDocument(world, random, database);
     }
     world.endings.check.push(async () => {
-      if (Operator.of(world).losses > losses) return;
       await expectWhole(world, mirror);
       if (fields !== undefined) database.card.judge(await agreedLeaves(world, database, name));
     });
@@ -140,10 +137,11 @@ async function purgeReplication(world: World, random: SeededRandom, { database, 
 function expectWhole(world: World, mirror: Mirror): Promise<void> {
   const { database, name } = mirror;
   return world.eventually(law, async () => {
-    if (mirror.isLeaderless) await acceptQuarantine(world, name);
+    const waiting = await quarantineOf(world, name);
+    for (const revision of waiting) database.documents.checkQuarantined(revision);
     await agreedLeaves(world, database, name);
     const lacked = await lackedOf(
-      await agreedLeaves(world, database),
+      (await agreedLeaves(world, database)).filter((leaf) => !waiting.some(({ _rev }) => _rev === leaf._rev)),
       async (asked) => (await world.insist('admin', `POST /${name}/_revs_diff`, asked)).json,
     );
     if (lacked.length > 0) return `${name} lacks ${lacked} of ${database.name}`;

@@ -18,6 +18,6 @@ export const step: Step = {
       Operator.of(world).run(runSwitchStrategyCommand, random.pick(world.cluster.members), name, ...words);
     documents.replications.push(replication);
     const cancelled = random.chance(0.2) && world.time.wait(random.between(1, 500)).then(() => run('--cancel'));
-    await Promise.all([run(strategy, ...flags), cancelled]);
+    await world.contact.disturb('change', () => Promise.all([run(strategy, ...flags), cancelled]));
   },
 };

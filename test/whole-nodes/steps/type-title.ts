@@ -15,12 +15,12 @@ export const step: Step = {
     const _id = `title-${random.hex(4)}`;
     const write = database.documents.begin('edit', { _id });
     await replica.put({ _id, [write.token]: true });
-    expectSynced(write);
     const seen = (await replica.get(_id))!;
     for (let length = 1; length <= title.length; length += 1) {
       await world.time.wait(random.pick([1, 10, 400]));
       await replica.save(seen, { title: title.slice(0, length) });
     }
+    expectSynced(write);
     world.say(`${who} has typed the title of ${_id}`);
     world.endings.check.push(async () => {
       const titles = (await agreedLeaves(world, database)).flatMap((leaf) => (leaf._id === _id ? [leaf.title] : []));

@@ -1,0 +1,58 @@
+/**
+ * When the nodes of a run were in touch. Nodes in touch copy each write within seconds, so a later writer has seen that write, and
+ * no single disk can take it away. Steps report their faults and changes through operator.ts.
+ */
+
+/** More than the two seconds in which a right ends, and than replication takes on a healthy network. */
+export const copyMsMax = 3_000;
+/** After a disturbance, nodes dial again, elect leaders and catch up. */
+const catchUpMsMax = 15_000;
+
+interface Disturbance {
+  /** A `change` of members, disks or databases may leave a replica without old writes, until it has bootstrapped. */
+  readonly kind: 'fault' | 'change';
+  readonly fromMs: number;
+  toMs: number;
+}
+
+export class Contact {
+  readonly #nowMs: () => number;
+  readonly #disturbances: Disturbance[] = [];
+  #calmAtMs = 0;
+
+  constructor(nowMs: () => number) {
+    this.#nowMs = nowMs;
+  }
+
+  async disturb<Result>(kind: Disturbance['kind'], work: () => Promise<Result>): Promise<Result> {
+    const disturbance = { kind, fromMs: this.#nowMs(), toMs: Infinity };
+    this.#disturbances.push(disturbance);
+    const result = await work();
+    disturbance.toMs = this.#nowMs() + catchUpMsMax;
+    return result;
+  }
+
+  /** The cluster has been well since that moment, so it has caught up with the disturbances that had ended by then. */
+  noteCalm(sinceMs: number): void {
+    this.#calmAtMs = sinceMs;
+    for (const each of this.#disturbances)
+      if (each.toMs - catchUpMsMax <= sinceMs) each.toMs = Math.min(each.toMs, sinceMs);
+  }
+
+  wasDisturbed(sinceMs: number, untilMs = Infinity): boolean {
+    return this.#disturbances.some(({ fromMs, toMs }) => fromMs <= untilMs && toMs > sinceMs);
+  }
+
+  /** The writes that were acknowledged before this moment have reached all replicas. */
+  get copiedUntilMs(): number {
+    let untilMs = this.#nowMs() - copyMsMax;
+    for (const { fromMs, toMs } of this.#disturbances.toReversed()) if (toMs > untilMs) untilMs = fromMs - copyMsMax;
+    return Math.max(untilMs, this.#calmAtMs);
+  }
+
+  /** Every node shows the writes that were acknowledged before this moment. */
+  get shownUntilMs(): number {
+    const mayBootstrap = this.#disturbances.some(({ kind, toMs }) => kind === 'change' && toMs > this.#nowMs());
+    return mayBootstrap ? 0 : this.copiedUntilMs;
+  }
+}
