@@ -15,7 +15,9 @@ const built = builtDirectory();
 class CompiledWorker extends Worker {
   constructor(module: string | URL, options?: WorkerOptions) {
     const [, name] = threadModuleName.exec(decodeURIComponent(String(module))) ?? [];
-    super(name === undefined ? module : pathToFileURL(join(built, `${name}.js`)), options);
+    if (name === undefined) super(module, options);
+    // A compiled thread needs no loader, and would inherit each `--import` of the process.
+    else super(pathToFileURL(join(built, `${name}.js`)), { ...options, execArgv: [] });
   }
 }
 

@@ -3,6 +3,7 @@
  * clock ends a run that hangs. Vitest's timeout only abandons a test, so a hook stops the run before the next test begins.
  */
 
+import './whole-nodes/machines/held-imports.ts';
 import { afterEach, expect, vi } from 'vitest';
 import { stopPresentRun } from './whole-nodes/machines/present-run.ts';
 

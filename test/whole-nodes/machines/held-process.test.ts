@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest';
 import { parsePlan } from '../plan.ts';
 import { runPlan } from '../run.ts';
 
-it('tells the same story twice, with threads, files, zlib and a bucket', async () => {
+it('tells the same story twice, with threads, files, zlib, a bucket and devices', async () => {
   const plan = parsePlan(
-    '54 write:1+0 query:1+0 move-attachments:1+0 write:2+5 attach:1+2500 backup:1+0 restart:5+0 write:3+5',
+    '54 write:1+0 query:1+0 move-attachments:1+0 write:2+5 attach:1+2500 edit-together:1+0 backup:1+0 restart:5+0 write:3+5',
   );
   const [first, second] = [await runPlan(plan), await runPlan(plan)];
   expect(first.broken).toBeUndefined();

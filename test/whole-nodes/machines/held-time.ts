@@ -56,7 +56,7 @@ export class HeldTime implements Clock {
     this.#jumpedMs += ms;
   }
 
-  /** Like `setImmediate`, but waits for outside work. So the loading of a module, which takes no turn, races with nothing. */
+  /** Like `setImmediate`, but waits for outside work. So work that gives several results, as zlib does, races with nothing. */
   readonly immediate = (work: (...given: unknown[]) => void, ...given: unknown[]): void => {
     this.#immediates.push(() => work(...given));
   };

@@ -1,5 +1,5 @@
 /**
- * Threads, files, zlib and LevelDB work outside of the main thread, and finish in any order. `withHeldProcess` installs these replacements,
+ * Threads, files, zlib, LevelDB and the module loader work outside of the main thread, and finish in any order. `withHeldProcess` installs these replacements,
  * with which the held clock waits for such work, and the results arrive in the order of the calls.
  */
 
@@ -13,11 +13,12 @@ import type { HeldTime } from './held-time.ts';
 type Call = (this: unknown, ...given: unknown[]) => unknown;
 type Replacement = readonly [owner: object, members: object];
 
-const realImmediate = setImmediate;
 const levelDbBinding: Record<string, Call> = createRequire(import.meta.url)('classic-level/binding.js');
 
 export function orderedOutsideWork(time: HeldTime): Replacement[] {
   return [
+    // See mark-imports.mjs.
+    [globalThis, { importInTurn: time.beginInTurn }],
     ...orderedThreads(time),
     ...orderedFiles(time),
     orderedZlib(time, zlib.Gzip.prototype),
@@ -41,13 +42,8 @@ function wrapped<Owner extends object>(
 
 /** A thread of a node keeps the process alive exactly while it owes an answer, or is ending. */
 function orderedThreads(time: HeldTime): Replacement[] {
-  const { postMessage, ref, unref } = Worker.prototype;
+  const { ref, unref } = Worker.prototype;
   const watched = {
-    /** Only `import()` sends a port, to the thread of the module loader. A quick answer would overtake the promises of this tick. */
-    postMessage(this: Worker, ...given: Parameters<Worker['postMessage']>) {
-      if (given[0].port === undefined) postMessage.apply(this, given);
-      else realImmediate(() => postMessage.apply(this, given));
-    },
     ref(this: Worker) {
       time.hiddenWork.set(this, () => this.threadId !== -1);
       ref.call(this);
