@@ -23,7 +23,7 @@ import { ReplicationWriteFailureCollector } from '../../../src/replicator/write-
 import { AuditTrail } from '../../../src/runtime/audit-trail.ts';
 import { ReplacedValues } from '../../../src/store/replaced-values.ts';
 import { type Law, laws } from '../model/broken-promise.ts';
-import { isCalledBy, type PlantedBug, replacing } from './plant.ts';
+import { changingEdits, isCalledBy, type PlantedBug, replacing } from './plant.ts';
 
 /** Steps of one kind, with the seeds from 1 on. */
 const repeated = (kind: string, count: number, delayMs: number) =>
@@ -37,7 +37,7 @@ const plans = {
   merging: `92 ${edits} device:1+0 device:2+0 delete:1+10000 delete:2+2500`,
   lastWriteWins: `157 ${edits}`,
   validated: `54 cut:4+0 ${repeated('write', 12, 50)}`,
-  threeNodes: `177 ${edits} ${deletions}`,
+  threeNodes: `147 ${edits} delete:1+2500`,
   readers: `28 query:1+0 poll-feed:1+0 ${edits}`,
   device: `28 type-title:1+0 ${edits}`,
   fields: `147 edit-fields:9+0 cut:4+2500 ${repeated('edit-fields', 12, 100)}`,
@@ -58,22 +58,14 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
     {
       name: 'conflict-overwrites',
       plan: plans.singleLeader,
-      plant: replacing(
-        Database,
-        'edit',
-        (edit, database) => (edits, options) =>
-          edit(
-            edits.map((each) => ({ ...each, base: database.preview((batch) => batch.liveWinner(each.id)) })),
-            options,
-          ),
-      ),
+      plant: changingEdits(({ id }, batch) => ({ base: batch.liveWinner(id) })),
     },
     {
       name: 'last-write-loses',
       plan: plans.lastWriteWins,
-      plant: replacing(WriteBatch, 'setHead', (setHead, batch) => (id, head) => {
-        const former = batch.head(id);
-        setHead(id, head && former?.deleted === false ? { ...head, body: former.body } : head);
+      plant: replacing(WriteBatch, 'setHead', ({ real, self }, id, head) => {
+        const former = self.head(id);
+        real(id, head && former?.deleted === false ? { ...head, body: former.body } : head);
       }),
     },
   ],
@@ -81,8 +73,8 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
     {
       name: 'stored-transaction-is-refused',
       plan: plans.singleLeader,
-      plant: replacing(Database, 'transact', (transact) => async (...given) => {
-        await transact(...given);
+      plant: replacing(Database, 'transact', async ({ real }, ...given) => {
+        await real(...given);
         throw failure('conflict', 'Document update conflict.');
       }),
     },
@@ -91,80 +83,70 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
     {
       name: 'tombstone-is-not-stored',
       plan: plans.singleLeader,
-      plant: replacing(WriteBatch, 'setHead', (setHead) => (id, head) => {
-        if (!head?.deleted) setHead(id, head);
+      plant: replacing(WriteBatch, 'setHead', ({ real }, id, head) => {
+        if (!head?.deleted) real(id, head);
       }),
     },
     {
       name: 'deletion-merges-as-no-change',
       plan: plans.merging,
-      plant: replacing(Database, 'edit', (edit, database) => (edits, options) => {
-        const bodyOf = (id: string) => database.preview((batch) => batch.head(id)!.body);
-        return edit(
-          edits.map((each) => (each.deleted ? { ...each, deleted: false, body: bodyOf(each.id) } : each)),
-          options,
-        );
-      }),
+      plant: changingEdits(({ deleted, id }, batch) => (deleted ? { deleted: false, body: batch.head(id)!.body } : {})),
     },
   ],
   'purged revisions are gone': [
     {
       name: 'purge-leaves-head',
       plan: plans.purges,
-      plant: replacing(WriteBatch, 'setHead', (setHead) => (id, head) => head && setHead(id, head)),
+      plant: replacing(WriteBatch, 'setHead', ({ real }, id, head) => head && real(id, head)),
     },
   ],
   'contents stay as written': [
     {
       name: 'attachment-buffer-is-reused',
       plan: plans.singleLeader,
-      plant: replacing(
-        AttachmentBlobStore,
-        'read',
-        (read) =>
-          async function* (...given) {
-            for await (const chunk of read(...given)) yield Buffer.from(chunk).fill(0, 0, 1);
-          },
-      ),
+      plant: replacing(AttachmentBlobStore, 'read', async function* ({ real }, ...given) {
+        for await (const chunk of real(...given)) yield Buffer.from(chunk).fill(0, 0, 1);
+      }),
     },
   ],
   'fields merge by their rules': [
     {
       name: 'replica-ignores-field-rules',
       plan: plans.fields,
-      plant: replacing(Database, 'fieldRules', (rules) => () => rules() && {}),
+      plant: replacing(Database, 'fieldRules', ({ real }) => real() && {}),
     },
   ],
   'nobody conflicts with their own edits': [
     {
       name: 'device-forgets-its-saves',
       plan: plans.device,
-      plant: replacing(DeviceReplica, 'writeContext', (context) => (told) => ({ ...context(told), merger: undefined })),
+      plant: replacing(DeviceReplica, 'writeContext', ({ real }, told) => ({ ...real(told), merger: undefined })),
     },
   ],
   'validation holds': [
     {
       name: 'node-merges-unvalidated',
       plan: plans.validated,
-      plant: replacing(ConflictPolicyChooser, 'inForce', (_, chooser) => () => chooser.chosen),
+      plant: replacing(ConflictPolicyChooser, 'inForce', ({ self }) => self.chosen),
     },
   ],
   'transactions are whole': [
     {
       name: 'transaction-fails-halfway',
       plan: plans.singleLeader,
-      plant: replacing(Database, 'transact', (transact) => async ({ edits, reads }, options) => {
-        await transact({ edits: edits.slice(0, 1), reads }, options);
+      plant: replacing(Database, 'transact', async ({ real }, { edits, reads }, options) => {
+        await real({ edits: edits.slice(0, 1), reads }, options);
         throw toUnknownOutcomeError(failure('service_unavailable', 'The leader has changed.'));
       }),
     },
   ],
   'replicas agree': [
     {
-      name: 'one-replica-drops-tombstones',
+      name: 'leaders-copy-no-deletions',
       plan: plans.threeNodes,
-      plant: replacing(WriteBatch, 'setHead', (setHead, batch) => (id, head) => {
-        if (!head?.deleted || batch.ownNode !== 'n3') setHead(id, head);
+      plant: replacing(Database, 'insert', ({ real }, revisions, options) => {
+        const live = revisions.filter(({ deleted }) => !deleted);
+        return real(live, options);
       }),
     },
   ],
@@ -172,12 +154,8 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
     {
       name: 'device-skips-documents-of-others',
       plan: plans.device,
-      plant: replacing(
-        DeviceReplicaPageIndex,
-        'plan',
-        (plan, pages) =>
-          ({ entries = [], ...change }, epoch) =>
-            plan({ ...change, entries: entries.filter(({ id, unsent }) => unsent || pages.entries.has(id)) }, epoch),
+      plant: replacing(DeviceReplicaPageIndex, 'plan', ({ real, self }, { entries = [], ...change }, epoch) =>
+        real({ ...change, entries: entries.filter(({ id, unsent }) => unsent || self.entries.has(id)) }, epoch),
       ),
     },
   ],
@@ -185,26 +163,23 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
     {
       name: 'replication-forgets-refused-write',
       plan: plans.replications,
-      plant: replacing(ReplicationWriteFailureCollector, 'refuse', () => () => {}),
+      plant: replacing(ReplicationWriteFailureCollector, 'refuse', () => {}),
     },
   ],
   'a replication ends with its document': [
     {
       name: 'scheduler-keeps-removed-job',
       plan: plans.replications,
-      plant: replacing(ReplicationScheduler, 'remove', () => async () => {}),
+      plant: replacing(ReplicationScheduler, 'remove', async () => {}),
     },
   ],
   'an import changes only the edited cells': [
     {
       name: 'update-stores-numbers-as-text',
       plan: plans.import,
-      plant: replacing(Database, 'edit', (edit) => (edits, options) => {
-        const quoted = (body: Uint8Array) => Buffer.from(String(Buffer.from(body)).replace(/":(\d+)/g, '":"$1"'));
-        return edit(
-          edits.map((each) => (each.author?.isAdmin && each.base ? { ...each, body: quoted(each.body) } : each)),
-          options,
-        );
+      plant: changingEdits(({ author, base, body }) => {
+        const quoted = String(Buffer.from(body)).replace(/":(\d+)/g, '":"$1"');
+        return author?.isAdmin && base ? { body: Buffer.from(quoted) } : {};
       }),
     },
   ],
@@ -212,11 +187,8 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
     {
       name: 'feed-resumes-at-its-end',
       plan: plans.readers,
-      plant: replacing(
-        Database,
-        'changes',
-        (changes, database) => (query) =>
-          changes(query.since === '0' ? query : { ...query, since: database.currentSequence() }),
+      plant: replacing(Database, 'changes', ({ real, self }, query) =>
+        real(query.since === '0' ? query : { ...query, since: self.currentSequence() }),
       ),
     },
   ],
@@ -224,17 +196,15 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
     {
       name: 'built-index-counts-as-current',
       plan: plans.readers,
-      plant: replacing(ReplicaChangesFeed, 'hasAll', () => (indexed) => indexed !== undefined),
+      plant: replacing(ReplicaChangesFeed, 'hasAll', (_, indexed) => indexed !== undefined),
     },
   ],
   'rights hold': [
     {
       name: 'members-are-not-stored',
       plan: plans.singleLeader,
-      plant: replacing(
-        Database,
-        'setSecurity',
-        (set) => (security) => set({ ...security, members: { names: [], roles: [] } }),
+      plant: replacing(Database, 'setSecurity', ({ real }, security) =>
+        real({ ...security, members: { names: [], roles: [] } }),
       ),
     },
   ],
@@ -242,8 +212,8 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
     {
       name: 'purge-is-not-audited',
       plan: plans.purges,
-      plant: replacing(AuditTrail, 'record', (record) => (change, outcome) => {
-        if (!change.action.includes('purge')) record(change, outcome);
+      plant: replacing(AuditTrail, 'record', ({ real }, change, outcome) => {
+        if (!change.action.includes('purge')) real(change, outcome);
       }),
     },
   ],
@@ -251,49 +221,43 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
     {
       name: 'change-is-audited-twice',
       plan: plans.singleLeader,
-      plant: replacing(AuditTrail, 'run', (run) => (work, changesOf) => run(() => run(work, changesOf), changesOf)),
+      plant: replacing(AuditTrail, 'run', ({ real }, work, changesOf) => real(() => real(work, changesOf), changesOf)),
     },
   ],
   'erased data is gone': [
     {
       name: 'erasure-skips-compaction',
       plan: plans.erasure,
-      plant: replacing(DatabaseCompactor, 'compactFully', () => async () => true),
+      plant: replacing(DatabaseCompactor, 'compactFully', async () => true),
     },
   ],
   'deleting makes room': [
     {
       name: 'quota-counts-old-bodies',
       plan: plans.quota,
-      plant: replacing(DatabaseCompactor, 'request', () => () => undefined),
+      plant: replacing(DatabaseCompactor, 'request', () => undefined),
     },
   ],
   'a backup shows one moment': [
     {
       name: 'snapshot-forgets-replaced-values',
       plan: plans.slowBackup,
-      plant: replacing(ReplacedValues, 'keep', () => () => {}),
+      plant: replacing(ReplacedValues, 'keep', () => {}),
     },
   ],
   'a backup names its gaps': [
     {
       name: 'backup-omits-last-database',
       plan: plans.backup,
-      plant: replacing(
-        Databases,
-        'names',
-        (names) => () => (isCalledBy(handleGetBackup) ? names().slice(0, -1) : names()),
-      ),
+      plant: replacing(Databases, 'names', ({ real }) => (isCalledBy(handleGetBackup) ? real().slice(0, -1) : real())),
     },
   ],
   'a restored backup equals its source': [
     {
       name: 'restore-drops-first-of-batch',
       plan: plans.backup,
-      plant: replacing(
-        RestoreRequestSender,
-        'write',
-        (write) => async (documents, kind) => write(kind === 'revisions' ? documents.slice(1) : documents, kind),
+      plant: replacing(RestoreRequestSender, 'write', ({ real }, documents, kind) =>
+        real(kind === 'revisions' ? documents.slice(1) : documents, kind),
       ),
     },
   ],
@@ -301,19 +265,15 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
     {
       name: 'point-omits-unlisted-changes',
       plan: plans.points,
-      plant: replacing(WriteBatch, 'recordUnlistedChange', () => () => {}),
+      plant: replacing(WriteBatch, 'recordUnlistedChange', () => {}),
     },
   ],
   'points stay whole': [
     {
       name: 'sweep-ignores-backups',
       plan: plans.bucket,
-      plant: replacing(
-        PointArchive,
-        'readTables',
-        (read) =>
-          (manifests, ...rest) =>
-            read(isCalledBy(readBucketReferences) ? [] : manifests, ...rest),
+      plant: replacing(PointArchive, 'readTables', ({ real }, manifests, ...rest) =>
+        real(isCalledBy(readBucketReferences) ? [] : manifests, ...rest),
       ),
     },
   ],
@@ -321,8 +281,8 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
     {
       name: 'overwrite-keeps-newer-documents',
       plan: plans.backup,
-      plant: replacing(RestoreRequestSender, 'compare', (compare) => async <Result>(request: object) => ({
-        ...(await compare<Result>(request)),
+      plant: replacing(RestoreRequestSender, 'compare', async ({ real }, request) => ({
+        ...(await real<object>(request)),
         ids: [],
       })),
     },
@@ -331,19 +291,15 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
     {
       name: 'upload-ignores-owner',
       plan: plans.bucket,
-      plant: replacing(BucketMonitor, 'mayUpload', () => async () => true),
+      plant: replacing(BucketMonitor, 'mayUpload', async () => true),
     },
   ],
   'the cluster recovers': [
     {
       name: 'bucket-outage-never-ends',
       plan: plans.outage,
-      plant: replacing(
-        BucketConnection,
-        'probeRead',
-        (probe, { outage }) =>
-          (read) =>
-            outage ? Promise.reject(outage) : probe(read),
+      plant: replacing(BucketConnection, 'probeRead', ({ real, self }, read) =>
+        self.outage ? Promise.reject(self.outage) : real(read),
       ),
     },
   ],
@@ -351,18 +307,14 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
     {
       name: 'intact-attachment-fails-checksum',
       plan: plans.singleLeader,
-      plant: replacing(
-        Database,
-        'storeBlob',
-        () => () => Promise.reject(failure('damaged_data', 'The checksum is wrong.')),
-      ),
+      plant: replacing(Database, 'storeBlob', () => Promise.reject(failure('damaged_data', 'The checksum is wrong.'))),
     },
   ],
   'nodes log no error': [
     {
       name: 'background-measurement-fails',
       plan: plans.quota,
-      plant: replacing(RecentDeletions, 'countedAfter', () => () => {
+      plant: replacing(RecentDeletions, 'countedAfter', () => {
         throw new TypeError('The list of days is empty.');
       }),
     },
@@ -371,8 +323,9 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
     {
       name: 'rejection-has-no-handler',
       plan: plans.singleLeader,
-      plant: replacing(PreviousWrites, 'write', (write) => (...given) => {
-        const written = write(...given);
+      plant: replacing(PreviousWrites, 'write', ({ real }, ...given) => {
+        const written = real(...given);
+        // `finally` makes a second promise, which rejects too.
         void written.finally(() => {});
         return written;
       }),
