@@ -40,7 +40,7 @@ export async function expectChainToEqualBackup(world: World, chain: MemoryChain)
         before.get(point.node)!.get(name) ?? before.get(giver)?.get(name) ?? [],
       );
       const merged = await comparable(world, name, await chain.linesOf(name));
-      if (merged !== full)
+      if (withHistoriesCutAs(full, merged) !== full)
         throw new BrokenPromise(
           law,
           `${name} at ${point.node} has\n${full.slice(0, 6_000)}\nand its pieces\n${merged.slice(0, 6_000)}`,
@@ -48,6 +48,13 @@ export async function expectChainToEqualBackup(world: World, chain: MemoryChain)
     }
     return undefined;
   });
+}
+
+/** Without a session, pieces keep the ancestors that a compaction has dropped (src/backup/capture/README.md). */
+function withHistoriesCutAs(full: string, merged: string): string {
+  const history = /"_revisions":{"start":\d+,"ids":\[[^\]]*/g;
+  const lengths = Array.from(full.matchAll(history), ([text]) => text.length);
+  return merged.replace(history, (text) => text.slice(0, lengths.shift()));
 }
 
 /** A point refers to contents in the bucket, and a full backup has their bytes. So the bytes of each leaf become one digest. */
