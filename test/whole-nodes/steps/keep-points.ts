@@ -26,14 +26,19 @@ import type { World } from '../world.ts';
 export const step: Step = {
   weight: 3,
   async run(world, random) {
-    const target = pointsTargetOf(world, random);
+    const target = world.keep('points', () => {
+      const made = new PointsTarget(world, random.fork('checks'));
+      world.endings.check.push(() => made.check());
+      return made;
+    });
     const kill = new AbortController();
     const everyMs = random.between(500, 4_000);
     const running = target
       .start(random, kill.signal)
       .then((backup) => backup.runUntilAborted(everyMs, kill.signal))
       .catch((error: unknown) => {
-        if (!isExpectedEnd(error) && !kill.signal.aborted) world.fail(error);
+        const isExpected = error instanceof AnotherPointWriterError || error instanceof NodeAdminRequestError;
+        if (!isExpected && !kill.signal.aborted) world.fail(error);
         world.say(`the continuous backup ends: ${error}`);
       });
     await world.time.wait(random.between(5_000, 30_000));
@@ -42,22 +47,10 @@ export const step: Step = {
   },
 };
 
-const isExpectedEnd = (error: unknown) =>
-  error instanceof AnotherPointWriterError || error instanceof NodeAdminRequestError;
-
 /** A local document has no row in the feed. */
 const bookmarkId = '_local/bookmark';
 
-/** The end of the run checks the points of this target. */
-export function pointsTargetOf(world: World, random: SeededRandom): Target {
-  return world.keep('points', () => {
-    const target = new Target(world, random.fork('checks'));
-    world.endings.check.push(() => target.check());
-    return target;
-  });
-}
-
-class Target {
+export class PointsTarget {
   readonly #world: World;
   readonly #random: SeededRandom;
   readonly #store: ObjectStore;
@@ -98,16 +91,6 @@ class Target {
     });
   }
 
-  /** Faults and other commands may prevent the point. */
-  async tryPoint(random: SeededRandom): Promise<void> {
-    await this.start(random)
-      .then((backup) => backup.runOnce())
-      .catch((error: unknown) => {
-        if (!isExpectedEnd(error)) throw error;
-        this.#world.say(`no point: ${error}`);
-      });
-  }
-
   async check(): Promise<void> {
     const [world, random] = [this.#world, this.#random];
     const law = 'a point equals a full backup';
@@ -126,15 +109,20 @@ class Target {
     ];
     if (inPoint !== inFile) throw new BrokenPromise(law, `The last point has ${inPoint}, a full backup ${inFile}`);
 
-    const { chains, lostAttachments } = await verifyPoints(this.#store, this.#reading);
-    const harm = [...chains.flatMap(({ damage }) => damage), ...lostAttachments];
-    if (harm.length > 0) throw new BrokenPromise('points stay whole', harm.join('\n'));
-    const { at, number } = random.pick(chains.flatMap(({ whole }) => whole).filter(isCompletePoint));
+    const { at, number } = random.pick(await this.verify());
     const database = random.pick(world.databases);
     const copy = `point-${number}`;
     const file = await this.#saveAsFile(at);
     await Operator.of(world).insist(runRestoreCommand, random, file, '--database', database.name, '--as', copy);
     database.documents.judge(await agreedLeaves(world, database, copy), this.#beganAtMs.get(number));
+  }
+
+  /** @returns the complete points */
+  async verify() {
+    const { chains, lostAttachments } = await verifyPoints(this.#store, this.#reading);
+    const harm = [...chains.flatMap(({ damage }) => damage), ...lostAttachments];
+    if (harm.length > 0) throw new BrokenPromise('points stay whole', harm.join('\n'));
+    return chains.flatMap(({ whole }) => whole).filter(isCompletePoint);
   }
 
   get #reading() {
