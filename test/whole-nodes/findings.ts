@@ -19,6 +19,7 @@ export const findings: Readonly<Record<string, string>> = {
   'a purged replication keeps running': '1 replicate:2+0 replicate:3+0',
   'a new node keeps a copy of a deleted database that was switched twice':
     '4032 write:1+0 write:2+100 write:3+100 write:4+100 backup:6360+500 switch:1022+100 switch:1565+5000 set-back:864+3000 grow:7044+100 shrink:7409+10 grow:6827+10 shrink:2905+10',
+  'a new cluster says that all is well, and answers 404 for `_users`': '3014 write:1+0',
   'the model misses the resolution that a removal has seen': '200 remove-sides:7148+0 resolve-conflict:3646+1000',
   'the model dates the edits of a new device one by one':
     '7011 edit-fields:8620+3888 restart:74+1915 write:1364+4 go-offline:7535+1735 write:9387+4 edit-fields:2575+2100 edit-fields:1060+2634 edit-fields:6541+1029',

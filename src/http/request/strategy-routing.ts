@@ -11,6 +11,7 @@ import type { Database } from '../../database/database.ts';
 import { strategySwitchedError } from '../../database/write-gate.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import type { ReplicaRequestKind } from '../../replication/readiness.ts';
+import { sleepOnClock } from '../../runtime/sleep.ts';
 import type { ClusterServices } from '../../services/node-services.ts';
 import {
   defaultRequestConsistencyOptions,
@@ -60,6 +61,9 @@ const loggedSettings: ReadonlySet<string> = new Set([
 /** Endpoints that change `_security` with every method that writes. */
 const sharingEndpoints: ReadonlySet<string> = new Set(['_people', '_invitations', '_join', '_title']);
 
+const usersWaitMsMax = 2_000;
+const usersPollMs = 20;
+
 type StrategyRouter = (
   exchange: HttpExchange,
   cluster: ClusterServices,
@@ -102,9 +106,16 @@ async function routeToUnknownDatabase(
     const advice = localCauseOfNoLeader(exchange) ?? 'Try again.';
     throw failure('no_leader', `It cannot be told whether there is such a database: no leader confirmed it. ${advice}`);
   });
+  if (name === '_users') await awaitUsersDatabase(exchange);
   return exchange.services.databases.has(name)
     ? routeToKnownDatabase(exchange, cluster, name)
     : defaultRequestConsistencyOptions;
+}
+
+/** The first leader of a cluster serves a moment before it has created `_users`. The wait is short, because an admin may delete that database. */
+async function awaitUsersDatabase({ services: { clock, databases } }: HttpExchange): Promise<void> {
+  const deadline = clock.monotonic() + usersWaitMsMax;
+  while (!databases.has('_users') && clock.monotonic() < deadline) await sleepOnClock(clock, usersPollMs);
 }
 
 function routeToKnownDatabase(
