@@ -1,6 +1,6 @@
 /**
- * A revision's id follows from its parent and its content, so equal edits are one revision. docs/concepts/guarantees.md lists the writes
- * that get lost by this, and their remedies. The test of whole nodes cannot meet them, because each of its writes is unique.
+ * Edits that equal another edit, or an earlier value, must stay like any other. docs/concepts/known-defects.md lists those that get
+ * lost, and their remedies.
  */
 
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -10,24 +10,35 @@ import { expect, it, onTestFinished } from 'vitest';
 import { runBackupCommand } from '../../src/cli/backup.ts';
 import { runRestoreCommand } from '../../src/cli/restore.ts';
 import { openNode } from '../../src/node.ts';
+import { knownDefect } from '../support/known-defect.ts';
 import { LoneNode } from './lone-node.ts';
 import { type Note, patch } from './world.ts';
 
+type Settings = Parameters<LoneNode['client']['createDatabase']>[1];
+
 const fields = { n: 'counter' } as const;
 
-async function openNotes(settings: { readonly fields?: typeof fields } = {}) {
+async function openNotes(settings: Settings = {}) {
   const world = new LoneNode();
   world.node = await openNode({ memory: true, listen: '127.0.0.1:0', logLevel: 'error' });
   onTestFinished(() => world.node.close());
   await world.client.createDatabase('notes', settings);
-  return { world, atNode: world.client.database<Note>('notes') };
+  /** `n` of each live side. An edit that stands in a conflict is kept. */
+  const values = async () => {
+    const answer = await world.fetch('/notes/job?open_revs=all', { headers: { accept: 'application/json' } });
+    const leaves = (await answer.json()) as { ok: Note & { _deleted?: true } }[];
+    return leaves.flatMap(({ ok }) => (ok._deleted ? [] : [ok.n]));
+  };
+  return { world, values, atNode: world.client.database<Note>('notes') };
 }
 
+const holds = (expectRight: () => void) => expectRight();
+
 it.each([
-  { what: 'loses', settings: {}, n: 0 },
-  { what: 'with `fields` keeps', settings: { fields }, n: 1 },
-])('$what an offline edit that somebody else has made too, and has taken back', async ({ settings, n }) => {
-  const { world, atNode } = await openNotes(settings);
+  { what: 'known defect:', settings: {}, mark: knownDefect },
+  { what: 'with `fields`', settings: { fields }, mark: holds },
+])('$what keeps an offline edit that somebody else has made too, and has taken back', async ({ mark, settings }) => {
+  const { world, values, atNode } = await openNotes(settings);
   await atNode.put({ _id: 'job', n: 0 });
   const [ann, ben] = [world.phone('notes'), world.phone('notes')];
   await Promise.all([ann.notes.synced(), ben.notes.synced()]);
@@ -40,15 +51,17 @@ it.each([
     await ben.notes.update('job', patch({ n: 1 }));
   });
   await ben.notes.sent();
-  await expect.poll(async () => (await atNode.get('job'))?.n).toBe(n);
+  if (settings.fields) await expect.poll(values).toHaveLength(1);
+  const kept = await values();
+  mark(() => expect(kept).toContain(1));
   expect(ben.notes.sync.refused).toEqual([]);
 });
 
 it.each([
-  { what: 'loses', settings: {}, syncsFirst: false, isKept: false },
-  { what: 'after `synced()` keeps', settings: {}, syncsFirst: true, isKept: true },
-  { what: 'with `fields` keeps', settings: { fields }, syncsFirst: false, isKept: true },
-])("$what a new device's document that equals the first revision of a deleted one", async (row) => {
+  { what: 'known defect:', settings: {}, syncsFirst: false, mark: knownDefect },
+  { what: 'after `synced()`', settings: {}, syncsFirst: true, mark: holds },
+  { what: 'with `fields`', settings: { fields }, syncsFirst: false, mark: holds },
+])("$what keeps a new device's document that equals the first revision of a deleted one", async (row) => {
   const { world, atNode } = await openNotes(row.settings);
   const ann = world.phone('notes');
   await ann.notes.put({ _id: 'job', n: 0 });
@@ -58,10 +71,12 @@ it.each([
   const create = () => ben.notes.put({ _id: 'job', n: 0 });
   await (row.syncsFirst ? ben.notes.synced().then(create) : ben.offline(create));
   await ben.notes.sent();
-  expect((await atNode.get('job')) !== undefined).toBe(row.isKept);
+  expect(ben.notes.sync.refused).toEqual([]);
+  const job = await atNode.get('job');
+  row.mark(() => expect(job).toBeDefined());
 });
 
-it('restores a deletion over a document that was written anew with the same content', async () => {
+it('known defect: restores no deletion over a document that was written anew with the same content', async () => {
   const { world, atNode } = await openNotes();
   const directory = await mkdtemp(join(tmpdir(), 'tercet-equal-edits-'));
   onTestFinished(() => rm(directory, { recursive: true }));
@@ -74,5 +89,24 @@ it('restores a deletion over a document that was written anew with the same cont
   await world.client.createDatabase('notes');
   await world.post('/notes', { _id: 'job', n: 0 });
   expect(await runRestoreCommand(fileAndNode)).toBe(0);
-  expect(await atNode.get('job')).toBeUndefined();
+  const job = await atNode.get('job');
+  knownDefect(() => expect(job).toBeDefined());
+});
+
+it('known defect: keeps a document that a device created again with its first value, beside an offline edit', async () => {
+  const { world, values, atNode } = await openNotes({ strategy: 'multi-leader', resolver: 'merge' });
+  await atNode.put({ _id: 'job', n: 0 });
+  const [ann, ben] = [world.phone('notes'), world.phone('notes')];
+  await Promise.all([ann.notes.synced(), ben.notes.synced()]);
+  await ben.offline(async () => {
+    await ben.notes.update('job', patch({ n: 1 }));
+    await atNode.remove((await atNode.get('job'))!);
+    await expect.poll(() => ann.notes.get('job')).toBeUndefined();
+    await ann.notes.put({ _id: 'job', n: 0 });
+    await ann.notes.sent();
+  });
+  await ben.notes.synced();
+  const kept = await values();
+  expect(kept).toContain(1);
+  knownDefect(() => expect(kept).toContain(0));
 });
