@@ -8,9 +8,10 @@ import { failureText } from './search/report.ts';
 import { steps } from './steps.ts';
 
 /** A new kind of step changes the plans, so choose them anew when the first test fails. */
-const seeds = [10, 29, 51, 56, 74, 136, 389, 536, 1262, 1843];
+const seeds = [29, 51, 56, 74, 83, 136, 389, 536, 1262, 1843];
 /** In their plans people edit together while the nodes are up. Another plan may restart the nodes during all such edits. */
 const seedsWithBatches = [51, 1843];
+const seedWithLateLinks = 74;
 
 it('has seeds for every kind of step, and for every strategy with and without `fields`', () => {
   const plans = seeds.map(drawPlan);
@@ -24,8 +25,9 @@ it('has seeds for every kind of step, and for every strategy with and without `f
 
 it.each(seeds)('keeps the promises of the manual with the seed %i', async (seed) => {
   const plan = drawPlan(seed);
-  const { broken, traffic } = await runPlan(plan);
+  const { broken, story, traffic } = await runPlan(plan);
   expect(broken && failureText(plan, broken)).toBeUndefined();
+  if (seed === seedWithLateLinks) expect(story.join('\n')).toMatch(/links open [1-9]\d* ms late/);
   // Pulls and whole pushes keep all promises too, so a run must not fall back to them unnoticed.
   if (!seedsWithBatches.includes(seed)) return;
   expect(traffic.some(({ applied, receivedDeltas }) => applied.size > 0 && receivedDeltas > 0)).toBe(true);

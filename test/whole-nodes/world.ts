@@ -259,8 +259,9 @@ export class World {
       answer = await this.ask(who, members[attempts++ % members.length]!, line, body);
       if (isWanted(answer)) return undefined;
       const complaint = `${line}: ${textOf(answer)}`;
-      if (isOk(answer) || (statusesOfFaults.includes(answer.status) && this.contact.wasDisturbed(beganAtMs)))
-        return complaint;
+      const isOffline = answer.status === 0 && who !== 'admin' && this.offline.has(who);
+      const isOfFault = statusesOfFaults.includes(answer.status) && this.contact.wasDisturbed(beganAtMs);
+      if (isOk(answer) || isOffline || isOfFault) return complaint;
       throw new BrokenPromise('the cluster recovers', `No fault explains this: ${complaint}`);
     });
     return answer!;

@@ -29,7 +29,7 @@ export interface Revision {
 export interface Write {
   readonly token: string;
   readonly id: string;
-  /** A `change` leaves no token in its document, and card.ts judges it. */
+  /** A `change` leaves no token in its document, so its step judges it, as by card.ts or task.ts. */
   readonly kind: 'edit' | 'deletion' | 'change';
   /** The revision that the writer had read, and its tokens. */
   readonly read: Revision;
@@ -103,6 +103,10 @@ export class Documents {
     return this.replications.some(({ ack, strategy }) => strategy === 'multi-leader' || ack === 'async');
   }
 
+  get hasFields(): boolean {
+    return this.replications[0]!.fields !== undefined;
+  }
+
   get isLinearizable(): boolean {
     return this.replications.every(({ ack, strategy }) => strategy === 'single-leader' && ack !== 'async');
   }
@@ -159,8 +163,7 @@ export class Documents {
   /** Excuses the edits in this revision. Leaderless replicas may hold it back only if they have forgotten a deletion of its document. */
   seeInQuarantine(revision: Revision): void {
     this.checkQuarantined(revision);
-    const tokens = tokensOf(revision);
-    this.mayLose('the edit waits in quarantine', ({ token }) => tokens.includes(token))();
+    this.mayLose('the edit waits in quarantine', (write) => write.kind !== 'deletion' && mayContain(revision, write))();
   }
 
   checkQuarantined({ _id, _rev }: Revision): void {
@@ -221,11 +224,11 @@ export class Documents {
       const others = possible.filter((other) => other.id === write.id);
       const live = leaves.filter(({ _id }) => _id === write.id);
       if (write.kind === 'deletion') this.#judgeDeletion(write, others, live);
-      else this.#judgeEdit(write, others, live.map(tokensOf));
+      else this.#judgeEdit(write, others, live.map(tokensOf), sinceMs);
     }
   }
 
-  #judgeEdit(edit: Write, others: readonly Write[], live: readonly string[][]): void {
+  #judgeEdit(edit: Write, others: readonly Write[], live: readonly string[][], sinceMs: number): void {
     const { id, token } = edit;
     const stayedOrWasDeleted = (write: Write) =>
       live.flat().includes(write.token) ||
@@ -240,6 +243,8 @@ export class Documents {
       !hasLiveSuccessor && winners.some((rival) => areConcurrent(edit, rival, others) && this.mayOverrule(rival, edit));
     const excuse = isOverruled ? 'a concurrent write won' : edit.excuse;
     if (excuse !== undefined) return this.#ledger.count(excuse);
+    if (this.#mayBeLate(edit) && this.#ledger.contact.wasDisturbed(sinceMs, sinceMs))
+      return this.#ledger.count('the former leader had not returned');
     const detail = `${this.#name}/${id} lacks ${token}, and has ${JSON.stringify(live)}`;
     throw new BrokenPromise('acknowledged writes stay', detail);
   }
@@ -247,10 +252,19 @@ export class Documents {
   /** Whether the settings let a write discard a concurrent one. */
   mayOverrule(rival: Write, write: Write): boolean {
     const mayBeLater = (rival.madeByMs ?? rival.endedAtMs) + clocksDifferMsMax >= write.beganAtMs;
-    const mayHaveLostLeader = this.#ledger.contact.wasDisturbed(write.beganAtMs, write.endedAtMs + copyMsMax);
-    return this.replications.some(
-      ({ ack, resolver }) => (resolver === 'last-write-wins' && mayBeLater) || (ack === 'async' && mayHaveLostLeader),
-    );
+    if (mayBeLater && this.#hasResolver('last-write-wins')) return true;
+    // With `fields`, a late write is merged.
+    return this.#mayBeLate(write) && !this.hasFields;
+  }
+
+  /** Whether a leader may have failed with the only copy of this write, which it hands over when it returns. */
+  #mayBeLate({ beganAtMs, endedAtMs }: Write): boolean {
+    const isAsync = this.replications.some(({ ack }) => ack === 'async');
+    return isAsync && this.#ledger.contact.wasDisturbed(beganAtMs, endedAtMs + copyMsMax);
+  }
+
+  #hasResolver(...resolvers: readonly string[]): boolean {
+    return this.replications.some(({ resolver }) => resolvers.includes(resolver));
   }
 
   #judgeDeletion(deletion: Write, others: readonly Write[], live: readonly Revision[]): void {
@@ -267,9 +281,8 @@ export class Documents {
 
   /** Explains a live leaf whose edits a deletion saw. */
   #originOf(leaf: Revision, deletion: Write, others: readonly Write[]): 'other side' | 'concurrent merge' | 'returned' {
-    const has = (...resolvers: string[]) => this.replications.some(({ resolver }) => resolvers.includes(resolver));
     const wasReplaced = pastOf(deletion, others).some(({ read }) => read._rev === leaf._rev);
-    if (wasReplaced || !has('merge', 'text', 'last-write-wins')) return 'returned';
+    if (wasReplaced || !this.#hasResolver('merge', 'text', 'last-write-wins')) return 'returned';
     const edits = others.filter(({ token }) => tokensOf(leaf).includes(token));
     const conflicting = edits.flatMap((edit) =>
       others.flatMap((rival) => (areConcurrent(edit, rival, others) ? [edit, rival] : [])),
@@ -277,7 +290,7 @@ export class Documents {
     if (conflicting.length === 0) return 'returned';
     // The sides of a merged document have the same tokens, and differ in a field that several people change.
     const differs = ['a', 'b', 'n'].some((field) => leaf[field] !== deletion.read[field]);
-    if (differs && has('merge', 'text') && !deletion.endsAllSides) return 'other side';
+    if (differs && this.#hasResolver('merge', 'text') && !deletion.endsAllSides) return 'other side';
     // A switch may bring a rule that merges old conflicts.
     const isRecent = this.replications.length > 1 || conflicting.some((write) => !mustKnow(deletion, write));
     return isRecent ? 'concurrent merge' : 'returned';

@@ -4,6 +4,7 @@ import { Card, type CardChange } from './card.ts';
 import { Contact } from './contact.ts';
 import { Documents, mayContain, type Replication, type Write } from './documents.ts';
 import { Rights } from './rights.ts';
+import { judgeTask, type Turn } from './task.ts';
 
 const breaks = (law: string) => expect.objectContaining({ law });
 
@@ -124,6 +125,13 @@ describe('the excuse of a lost edit', () => {
     expect(() => documents.judge([leaf('t2')])).toThrow(loss);
   });
 
+  it('lets an `async` write be missing only while its leader may be away', async () => {
+    const { apart, documents, state, write } = modelOf(async);
+    await apart(() => write('edit', 'acknowledged'));
+    documents.judge([], state.nowMs + 1);
+    expect(() => documents.judge([])).toThrow(loss);
+  });
+
   it('covers only the edits of a refused revision', () => {
     const { documents } = modelOf();
     const writes = [1, 2].map(() => documents.begin('edit', leaf()));
@@ -179,6 +187,40 @@ describe('the excuse of an undone deletion', () => {
     const { documents } = await deletedAfterConflict(60_000);
     expect(() => documents.judge([merge])).toThrow(undone);
     documents.judge([{ ...merge, n: 1 }]);
+  });
+});
+
+describe('the model of a task', () => {
+  /** Each turn names the revision that it read and the one that it made, as in `1-open 2-done`. */
+  function judge(story: readonly string[], live: readonly string[], { hasValidation = false } = {}) {
+    const { documents } = modelOf({ strategy: 'multi-leader', resolver: 'merge' });
+    const revisionOf = (_rev: string) => ({ _id: 'task', _rev, state: _rev.split('-')[1] as Turn['state'] });
+    const turns = story.map((turn) => {
+      const [read, made] = turn.split(' ').map(revisionOf);
+      const write = Object.assign(documents.begin('change', read!), { isOfDevice: true });
+      documents.end(write, 'acknowledged');
+      return { write, state: made!.state, rev: made!._rev };
+    });
+    return judgeTask({ documents, hasValidation }, turns, live.map(revisionOf));
+  }
+  const loss = breaks('acknowledged writes stay');
+
+  it('notices a lost tick, and a deleted task that is back', () => {
+    expect(judge(['1-open 2-done', '2-done 3-open'], ['3-open'])).toEqual([]);
+    expect(() => judge(['1-open 2-done'], ['3-open'])).toThrow(loss);
+    expect(() => judge(['1-open 2-deleted'], ['1-open'])).toThrow(breaks('deleted revisions stay deleted'));
+  });
+
+  it('excuses an equal edit only if it was the same revision', () => {
+    const story = ['1-open 2-done', '2-done 3-open'];
+    expect(judge([...story, '1-open 2-done'], ['3-open'])).toEqual(['an equal edit was replaced']);
+    expect(() => judge([...story, '1-open 2-done-b'], ['3-open'])).toThrow(loss);
+  });
+
+  it('excuses a tick that was taken back only under a validation function', () => {
+    const story = ['1-open 2-deleted', '1-open 2-done', '2-done 3-open'];
+    expect(judge(story, [], { hasValidation: true })).toEqual(['a value that was changed back counts as unwritten']);
+    expect(() => judge(story, [])).toThrow(loss);
   });
 });
 

@@ -11,20 +11,15 @@ import { credentialsOf, type Database, type World } from '../world.ts';
 
 PouchDB.plugin(memoryAdapter);
 
-interface Refusal {
-  readonly id: string;
-  readonly rev: string;
-}
-
 /** The memory adapter shares its databases within the process. */
 let opened = 0;
 
 function openPouch(world: World, database: Database) {
   const local = new PouchDB(`whole-${++opened}`, { adapter: 'memory' });
   database.card.hasRelay = true;
-  const writes: Write[] = [];
+  const writes: { readonly write: Write; readonly made: Revision }[] = [];
   const pulled = { untilMs: 0 };
-  const denied: Refusal[] = [];
+  const deniedRevs = new Set<string>();
   const fetch = async (url: string, { body, headers, method }: RequestInit) => {
     const send = () => world.fetchOf('anna')(url, { body, headers: [...(headers as Headers)], method } as RequestInit);
     // PouchDB leaves a failure of its request for the database's information unhandled, but not a refusal.
@@ -35,10 +30,10 @@ function openPouch(world: World, database: Database) {
   const { name: username, password } = credentialsOf('anna');
   const push = async (remote: typeof local) => {
     const sent = [...writes];
-    await local.replicate.to(remote).on('denied', (refusal) => denied.push(refusal as Refusal));
-    const refused = (await Promise.all(denied.map(({ id, rev }) => local.get(id, { rev })))) as Revision[];
-    for (const write of sent)
-      if (!refused.some((revision) => mayContain(revision, write))) database.documents.end(write, 'acknowledged');
+    await local.replicate.to(remote).on('denied', (refusal) => deniedRevs.add((refusal as { rev: string }).rev));
+    const denied = writes.filter(({ made }) => deniedRevs.has(made._rev!));
+    for (const { write } of sent)
+      if (!denied.some(({ made }) => mayContain(made, write))) database.documents.end(write, 'acknowledged');
   };
   /** @returns why the sync failed */
   const sync = async ({ url }: Host): Promise<string | undefined> => {
@@ -94,10 +89,9 @@ export const step: Step = {
     const read: Revision = row?.doc ?? { _id: id };
     const deletes = read._rev !== undefined && random.chance(0.25);
     const write = database.documents.begin(deletes ? 'deletion' : 'edit', read, pulled.untilMs);
-    const [result] = await local.bulkDocs([
-      deletes ? { _id: id, _rev: read._rev, _deleted: true } : editOf(random, read, write),
-    ]);
-    if ('rev' in result!) writes.push(write);
+    const made = deletes ? { _id: id, _rev: read._rev!, _deleted: true } : editOf(random, read, write);
+    const [result] = await local.bulkDocs([made]);
+    if ('rev' in result!) writes.push({ write, made: { ...made, _rev: result.rev } });
     else database.documents.end(write, 'refused');
     world.say(
       `PouchDB: ${deletes ? 'deletion' : 'edit'} ${write.token} of ${database.name}/${id} ${read._rev}: ${JSON.stringify(result)}`,

@@ -3,6 +3,7 @@
 import { clientOf, drawWriter, orError, outcomeOf } from '../edits.ts';
 import { cardId } from '../model/card.ts';
 import type { Revision } from '../model/documents.ts';
+import { taskIdPrefix } from '../model/task.ts';
 import type { Step } from '../steps.ts';
 
 export const step: Step = {
@@ -12,7 +13,8 @@ export const step: Step = {
     const { tercet, who } = clientOf(world, random, drawWriter(random, database));
     const calls = tercet.database(database.name);
     const first = await orError(calls.conflicts()[Symbol.asyncIterator]().next());
-    if (first instanceof Error || first.done || first.value.id === cardId) return;
+    if (first instanceof Error || first.done || first.value.id === cardId || first.value.id.startsWith(taskIdPrefix))
+      return;
     const sides = first.value.sides.map(({ document }) => document as Revision);
     if (sides.some(({ _attachments, text }) => _attachments ?? text)) return;
     const { _id, _rev, ...fields }: Revision = Object.assign({}, ...sides, { a: 0, b: 0 });

@@ -1,0 +1,62 @@
+/**
+ * What one task may look like after people have ticked, unticked, deleted and created it in turn. Its edits carry no token, so
+ * many are equal. A turn is certain if it was acknowledged, and no excuse covers its loss.
+ *
+ * 1. A live leaf shows the state that a certain turn wrote, unless a later turn has read that state.
+ * 2. No live leaf is a revision that a certain turn has replaced.
+ */
+
+import { BrokenPromise, type Excuse } from './broken-promise.ts';
+import { type Documents, mustKnow, type Revision, type Write } from './documents.ts';
+
+export const taskIdPrefix = 'task-';
+
+interface TaskDatabase {
+  readonly documents: Documents;
+  readonly hasValidation: boolean;
+}
+
+export interface Turn {
+  readonly write: Write;
+  readonly state: 'open' | 'done' | 'deleted';
+  /** Undefined: the write has failed, or its answer is lost. */
+  readonly rev: string | undefined;
+}
+
+/** @param turns in their order @param live the live leaves of the task @returns the excuses that the task needs */
+export function judgeTask(database: TaskDatabase, turns: readonly Turn[], live: readonly Revision[]): Excuse[] {
+  const possible = turns.filter(({ write }) => write.outcome !== 'refused');
+  return possible.flatMap((turn, place) => {
+    const { state, write } = turn;
+    if (write.outcome !== 'acknowledged' || write.excuse !== undefined) return [];
+    const detail = `${write.token} made ${write.id} ${write.read._rev} ${state}, but it has ${JSON.stringify(live)}`;
+    if (live.some(({ _rev }) => _rev === write.read._rev))
+      throw new BrokenPromise(
+        state === 'deleted' ? 'deleted revisions stay deleted' : 'acknowledged writes stay',
+        detail,
+      );
+    const readLater = possible.slice(place + 1).map((later) => later.write.read);
+    if (state === 'deleted' || [...live, ...readLater].some((revision) => revision.state === state)) return [];
+    const excuse = excuseOf(database, turn, possible.toSpliced(place, 1));
+    if (excuse === undefined) throw new BrokenPromise('acknowledged writes stay', detail);
+    return [excuse];
+  });
+}
+
+function excuseOf(
+  { documents, hasValidation }: TaskDatabase,
+  { rev, state, write }: Turn,
+  others: readonly Turn[],
+): Excuse | undefined {
+  // Somebody had replaced this very revision before the turn made it.
+  const hasReplacedTwin = others.some((other) => other.write.read._rev === rev);
+  if (hasReplacedTwin && !documents.hasFields) return 'an equal edit was replaced';
+  const rivals = others.filter((other) => other.state !== state).map((other) => other.write);
+  const isOverruled = rivals.some((rival) => !mustKnow(rival, write) && documents.mayOverrule(rival, write));
+  if (isOverruled) return 'a concurrent write won';
+  // Two branches began at a revision with this state, so the turn's branch has come back to it.
+  const bases = others.flatMap(({ write: { read } }) => (read.state === state ? [read._rev] : []));
+  const isChangedBack = new Set(bases).size < bases.length;
+  const isComparedWithBase = write.isOfDevice && (hasValidation || write.read._rev === undefined);
+  return isChangedBack && isComparedWithBase ? 'a value that was changed back counts as unwritten' : undefined;
+}
