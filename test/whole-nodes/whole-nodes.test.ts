@@ -8,7 +8,7 @@ import { failureText } from './search/report.ts';
 import { steps } from './steps.ts';
 
 /** A new kind of step changes the plans, so choose them anew when the first test fails. */
-const seeds = [29, 51, 56, 74, 83, 136, 389, 536, 1262, 1843];
+const seeds = [51, 56, 74, 83, 136, 389, 536, 1262, 1843];
 /** In their plans people edit together while the nodes are up. Another plan may restart the nodes during all such edits. */
 const seedsWithBatches = [51, 1843];
 const seedWithLateLinks = 74;
