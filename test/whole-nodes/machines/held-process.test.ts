@@ -19,7 +19,7 @@ describe('a run that outlasts its test', () => {
   let ownState: ReturnType<typeof processState>;
   let run: Promise<unknown>;
 
-  // The next test looks at the process after this timeout.
+  // skip: the timeout is wanted, because the next test looks at the process after it
   it.fails('times out', { timeout: 500 }, async () => {
     ownState = processState();
     run = runPlan({ seed: 54, steps: [] }, { prelude: () => new Promise(() => {}) });
