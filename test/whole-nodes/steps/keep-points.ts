@@ -27,7 +27,7 @@ export const step: Step = {
   weight: 3,
   async run(world, random) {
     const target = world.keep('points', () => {
-      const made = new Target(world, random.fork('checks'));
+      const made = new PointsTarget(world, random.fork('checks'));
       world.endings.check.push(() => made.check());
       return made;
     });
@@ -47,7 +47,10 @@ export const step: Step = {
   },
 };
 
-class Target {
+/** A local document has no row in the feed. */
+const bookmarkId = '_local/bookmark';
+
+export class PointsTarget {
   readonly #world: World;
   readonly #random: SeededRandom;
   readonly #store: ObjectStore;
@@ -90,10 +93,14 @@ class Target {
 
   async check(): Promise<void> {
     const [world, random] = [this.#world, this.#random];
-    const law = 'a restored backup equals its source';
-    await world.eventually('the cluster recovers', async () =>
-      (await (await this.start(random)).runOnce()) ? undefined : 'a cluster that is well gives no complete point',
-    );
+    const law = 'a point equals a full backup';
+    await world.eventually('the cluster recovers', async () => {
+      const backup = await this.start(random);
+      // The first point of a command compares all databases. Only a later one relies on the changes that the node has noted.
+      await backup.runOnce();
+      await world.insist('admin', `PUT /_users/${bookmarkId}`, { page: random.hex(4) });
+      return (await backup.runOnce()) ? undefined : 'a cluster that is well gives no complete point';
+    });
     const full = await takeBackup(world, random);
     if (full === undefined) throw new BrokenPromise(law, 'A cluster that is well gives no whole backup.');
     const [inPoint, inFile] = [
@@ -102,15 +109,20 @@ class Target {
     ];
     if (inPoint !== inFile) throw new BrokenPromise(law, `The last point has ${inPoint}, a full backup ${inFile}`);
 
-    const { chains, lostAttachments } = await verifyPoints(this.#store, this.#reading);
-    const harm = [...chains.flatMap(({ damage }) => damage), ...lostAttachments];
-    if (harm.length > 0) throw new BrokenPromise('points stay whole', harm.join('\n'));
-    const { at, number } = random.pick(chains.flatMap(({ whole }) => whole).filter(isCompletePoint));
+    const { at, number } = random.pick(await this.verify());
     const database = random.pick(world.databases);
     const copy = `point-${number}`;
     const file = await this.#saveAsFile(at);
     await Operator.of(world).insist(runRestoreCommand, random, file, '--database', database.name, '--as', copy);
     database.documents.judge(await agreedLeaves(world, database, copy), this.#beganAtMs.get(number));
+  }
+
+  /** @returns the complete points */
+  async verify() {
+    const { chains, lostAttachments } = await verifyPoints(this.#store, this.#reading);
+    const harm = [...chains.flatMap(({ damage }) => damage), ...lostAttachments];
+    if (harm.length > 0) throw new BrokenPromise('points stay whole', harm.join('\n'));
+    return chains.flatMap(({ whole }) => whole).filter(isCompletePoint);
   }
 
   get #reading() {
@@ -127,15 +139,16 @@ class Target {
     return path;
   }
 
-  /** The rights and the live leaves of the run's databases, on which all replicas agree by now. */
+  /** The bookmark, and the rights and the live leaves of the run's databases, on which all replicas agree by now. */
   async #describe(file: string): Promise<string> {
     const facts: string[] = [];
     let name: string | undefined;
     for await (const { kind, text } of readBackupFileLines(file)) {
-      const { database, doc, security } = JSON.parse(text);
+      const { database, doc, local, security } = JSON.parse(text);
       if (kind === 'database') name = this.#world.databases.find((each) => each.name === database)?.name;
       if (name !== undefined && kind === 'database') facts.push(`${name} ${JSON.stringify(security)}`);
       if (name !== undefined && kind === 'doc' && !doc._deleted) facts.push(`${name}/${doc._id} ${doc._rev}`);
+      if (local?._id === bookmarkId) facts.push(`${bookmarkId} ${local.page}`);
     }
     return facts.sort().join(', ');
   }
