@@ -322,6 +322,37 @@ test('the report names no deleted document as restored and none twice, and says 
   expect(text).not.toContain('Restored:');
 });
 
+/** These revisions have no time, like those of PouchDB, so `last-write-wins` leaves them in conflict. */
+function addSides(database: string, pricesByDigit: Readonly<Record<string, number>>) {
+  const docs = Object.entries(pricesByDigit).map(([digit, price]) => ({
+    _id: 'tea',
+    _rev: `1-${digit.repeat(32)}`,
+    price,
+  }));
+  return ask(`POST /${database}/_bulk_docs`, { docs, new_edits: false });
+}
+
+test('a conflict of equal sides comes back with no more sides than the backup has', async () => {
+  await addSides('shop', { a: 1, b: 1 });
+  await backUp();
+  await addSides('shop', { c: 2 });
+  expect(await restore('--overwrite')).not.toContain('losing sides');
+  expect(await ask('GET /shop/tea?conflicts=true')).toMatchObject({ price: 1, _conflicts: [expect.any(String)] });
+});
+
+test('the report names a losing side that last-write-wins ends because of the overwrite', async () => {
+  await ask('PUT /prices?strategy=multi-leader&resolver=last-write-wins');
+  await ask('PUT /prices/tea', { price: 1 });
+  await addSides('prices', { f: 2 });
+  await backUp();
+  const _revisions = { start: 2, ids: ['e'.repeat(32), 'f'.repeat(32)] };
+  await ask('POST /prices/_bulk_docs', { docs: [{ _id: 'tea', _revisions, price: 3 }], new_edits: false });
+  expect(await restore('--overwrite')).toMatch(/last-write-wins may end the losing sides .*tea/);
+  await expect
+    .poll(() => ask('GET /prices/tea?conflicts=true'))
+    .toEqual({ _id: 'tea', _rev: expect.any(String), price: 2 });
+});
+
 test('an overwrite from a backup that may lack writes exits with 3', async () => {
   await backUp();
   const lines = gunzipSync(await readFile(file))

@@ -6,13 +6,13 @@
  * that the database has between the ids of one batch, and only that batch is in memory.
  */
 
-import { adminDatabaseUrlPath } from '../../admin/database-requests.ts';
+import { adminDatabaseUrlPath, requestJsonWithRetry } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import { hasSharedTypesBesideText, type PresentDocument, withRestorableText } from '../../database/restored-content.ts';
 import { assert } from '../../errors/errors.ts';
 import { formatCountWithNoun, formatNameList } from '../../reporting/counts.ts';
 import { type BackupLeafMetadata, readBackupLineContent } from '../format/line-contents.ts';
-import type { BackupDatabaseHeader, BackupLine } from '../format/lines.ts';
+import type { BackupDatabaseHeader, BackupLine, BackupReplicationSettings } from '../format/lines.ts';
 import { RestoreAttachmentSpool } from './attachment-spool.ts';
 import type { RestoreDamageGuard } from './damage-guard.ts';
 import {
@@ -58,11 +58,13 @@ interface PendingDocument {
 type Write = readonly [document: PendingDocument, payload: RestorePayloadDocument];
 
 export class DatabaseOverwriter {
+  readonly #node: RunningNodeClient;
   readonly #options: OverwriterOptions;
   readonly #requests: RestoreRequestSender;
   readonly #tally: RestoreOutcomeTally;
   readonly #designIds = new Set<string>();
   readonly #closedConflicts = { count: 0, ids: [] as string[] };
+  readonly #editedConflicts = { count: 0, ids: [] as string[] };
   readonly #keptSharedTypes = { count: 0, ids: [] as string[] };
   #metadata: BackupLeafMetadata | undefined;
   #batch: PendingDocument[] = [];
@@ -73,6 +75,7 @@ export class DatabaseOverwriter {
   #doneThrough = '';
 
   constructor(node: RunningNodeClient, options: OverwriterOptions) {
+    this.#node = node;
     this.#options = options;
     this.#requests = new RestoreRequestSender(node, adminDatabaseUrlPath(options.name));
     this.#tally = new RestoreOutcomeTally(options.name, options.progress, options.settings.documents);
@@ -103,12 +106,24 @@ export class DatabaseOverwriter {
       this.#tally.notes.push(
         `Only the backup has the losing sides of ${formatCountWithNoun(count, 'conflict')}: ${formatNameList(ids, count)}`,
       );
+    const edited = this.#editedConflicts;
+    if (edited.count > 0 && (await this.#hasLastWriteWins()))
+      this.#tally.notes.push(
+        `last-write-wins may end the losing sides of ${formatCountWithNoun(edited.count, 'conflict')}, which the backup keeps: ${formatNameList(edited.ids, edited.count)}`,
+      );
     const kept = this.#keptSharedTypes;
     if (kept.count > 0)
       this.#tally.notes.push(
         `Maps and arrays of Yjs are not set back in ${formatCountWithNoun(kept.count, 'document')}, so use --as or --replace: ${formatNameList(kept.ids, kept.count)}`,
       );
     return this.#tally;
+  }
+
+  /** The database keeps its own settings, which may differ from those of the backup. */
+  async #hasLastWriteWins(): Promise<boolean> {
+    const path = `${adminDatabaseUrlPath(this.#options.name)}/_replication`;
+    const { resolver } = await requestJsonWithRetry<BackupReplicationSettings>(this.#node, 'GET', path);
+    return resolver === 'last-write-wins';
   }
 
   async #beginDocument(id: string): Promise<void> {
@@ -172,6 +187,8 @@ export class DatabaseOverwriter {
       document.refusal = undefined;
       if (isFirst && keepsSharedTypes(document, present) && this.#keptSharedTypes.count++ < listedIdsMax)
         this.#keptSharedTypes.ids.push(document.id);
+      if (isFirst && plan.editsBesideSide && this.#editedConflicts.count++ < listedIdsMax)
+        this.#editedConflicts.ids.push(document.id);
       if (isDryRun) continue;
       for (const leaf of plan.joinsRevisions ? document.leaves : []) joins.push([document, await payloadOf(leaf)]);
       for (const edit of plan.edits) edits.push([document, await payloadOfEdit(document, edit, present)]);

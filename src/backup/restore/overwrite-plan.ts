@@ -34,6 +34,8 @@ export interface OverwritePlan {
   readonly edits: readonly OverwriteEdit[];
   /** Whether the backup has a side of a conflict that the document will lack. */
   readonly lacksSide?: boolean;
+  /** Whether the winner gets a new edit while a losing side stays. `last-write-wins` then ends that side, if it has a time. */
+  readonly editsBesideSide?: boolean;
 }
 
 interface PlanOptions {
@@ -58,10 +60,10 @@ export function planDocumentOverwrite(
   if (winner === undefined)
     return shown ? { outcome: 'removed', edits: [ofAllSides] } : { outcome: undefined, edits: [] };
 
-  const wanted = new Set(losers.map(contentOf));
-  const kept = new Set(hidden.map(({ content }) => content).filter((content) => wanted.has(content)));
-  const closed = hidden.filter(({ content }) => !kept.has(content));
-  const lacksSide = kept.size < wanted.size;
+  const wanted = losers.map(contentOf);
+  const closed = surplusSides(hidden, wanted);
+  const kept = new Set(hidden.map(({ content }) => content));
+  const lacksSide = wanted.some((content) => !kept.has(content));
   const isSame = shown?.content === contentOf(winner);
   if (isSame && closed.length === 0) return { outcome: 'unchanged', edits: [], lacksSide };
   if (backed_up === 'purged' && !revivesPurged) return { outcome: 'purged', edits: [] };
@@ -70,10 +72,21 @@ export function planDocumentOverwrite(
     backed_up !== 'known' && tombstone === undefined && sides.every(({ rev }) => winner.path.includes(rev));
   if (isBehind && mayJoin) return { outcome: shown ? 'overwritten' : 'restored', joinsRevisions: true, edits: [] };
   if (shown === undefined) return { outcome: 'revived', edits: [ofAllSides], lacksSide };
-  if (kept.size === 0) return { outcome: 'overwritten', edits: [ofAllSides], lacksSide };
+  if (closed.length === hidden.length) return { outcome: 'overwritten', edits: [ofAllSides], lacksSide };
   const deletions = closed.map(({ rev }) => ({ deletes: true, base: rev }));
   const edits = isSame ? deletions : [...deletions, { deletes: false, base: shown.rev }];
-  return { outcome: 'overwritten', edits, lacksSide };
+  return { outcome: 'overwritten', edits, lacksSide, editsBesideSide: !isSame };
+}
+
+/** Sides may have equal contents, and each wanted content keeps only one side. */
+function surplusSides(sides: PresentDocument['sides'], wanted: readonly string[]): PresentDocument['sides'] {
+  const counts = new Map<string, number>();
+  for (const content of wanted) counts.set(content, (counts.get(content) ?? 0) + 1);
+  return sides.filter(({ content }) => {
+    const count = counts.get(content) ?? 0;
+    counts.set(content, count - 1);
+    return count <= 0;
+  });
 }
 
 function contentOf(leaf: BackupLeafRevision): string {
