@@ -24,6 +24,7 @@ import type { FieldRules } from '../../src/document/merge/field-rules.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import { isLong, sizeOfRun } from '../cases.ts';
 import { admin, collect } from '../client/scene.ts';
+import { knownDefect } from '../support/known-defect.ts';
 import { holdingNewsInPushes } from './news-relay.ts';
 import { DeviceWorld, password } from './world.ts';
 
@@ -448,6 +449,24 @@ describe.each(isLong ? strategies : strategies.slice(1, 2))('under rules about p
       examples: examples.map(told),
       numRuns: sizeOfRun(4, 60),
     });
+  });
+
+  it('known defect: merges an unsent merge whose other parent the node has compacted', async () => {
+    const board = await Board.open(strategy, fields, ownVotes);
+    const { ann, ben, sides } = await board.card({ votes: 0, labels: [], voted: { ann: 0, ben: 0 } });
+    const voteOf = (who: string) => (now: Json) => ({
+      ...vote(now),
+      voted: { ...now.voted, [who]: now.voted[who] + 1 },
+    });
+    ben.edit(voteOf('ben'));
+    await ann.edit({ labels: ['red'] }).push();
+    await ben.pull();
+    await ann.edit(voteOf('ann')).edit(voteOf('ann')).push();
+    await board.compact();
+    await ben.push();
+    const votes = valuesOf(await sides(), 'votes');
+    expect([(await sides()).some(({ voted }) => voted.ben === 1), ben.refusals]).toEqual([true, []]);
+    knownDefect(() => expect(votes).toEqual(['3']));
   });
 
   it('two people who create and edit one document offline both count', async () => {
