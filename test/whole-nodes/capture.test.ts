@@ -74,27 +74,48 @@ it.each(isLong ? Array.from({ length: 40 }, (_, seed) => seed) : [2, 6])(
       const { cluster } = world;
       for (const [at, kind] of kinds.entries()) await create(world, `h${at}`, kind);
       const chain = openChain(world, cluster.members[0]!.url);
+      let hasLostSession = false;
       for (let round = 0; round < 10; round += 1) {
         for (let points = random.between(1, 3); points > 0; points -= 1) {
           const changes = Array.from({ length: 8 }, (_, at) =>
             changeSomething(world, random.fork(`${round} ${points} ${at}`)),
           );
-          await Promise.all([chain.take({ isStored: random.chance(0.8), isFull: random.chance(0.03) }), ...changes]);
+          const isStored = random.chance(0.8);
+          hasLostSession ||= !isStored;
+          await Promise.all([chain.take({ isStored, isFull: random.chance(0.03) }), ...changes]);
         }
-        if (random.chance(0.2)) chain.restart(random.pick(cluster.urls));
+        if (random.chance(0.2)) {
+          hasLostSession = true;
+          chain.restart(random.pick(cluster.urls));
+        }
         if (random.chance(0.3)) {
+          hasLostSession = true;
           const host = random.pick(cluster.members);
           await host[random.pick(['stop', 'kill'] as const)]();
           if (cluster.members.length > 1 && chain.url !== host.url) await chain.take();
           await cluster.start(host);
           await Operator.of(world).untilWell();
         }
-        await expectChainToEqualBackup(world, chain);
+        await expectChainToEqualBackup(world, chain, { hasLostSession });
       }
     };
     return expectToHold({ seed, steps: [] }, { prelude });
   },
 );
+
+it('a session notices that a compaction has shortened a history', () =>
+  expectToHoldOn([undefined], async (world) => {
+    await create(world, 'short', { strategy: 'multi-leader' });
+    const docs = [{ _id: 'old', _revisions: { start: 3, ids: [...'cba'].map((letter) => letter.repeat(32)) } }];
+    await world.insist('admin', 'POST /short/_bulk_docs', { docs, new_edits: false });
+    const chain = openChain(world, world.cluster.urls[0]!);
+    await chain.take();
+    await world.insist('admin', 'PUT /short/_revs_limit', 1);
+    await world.insist('admin', 'POST /short/_compact', {});
+    await world.time.wait(1_000);
+    await expectChainToEqualBackup(world, chain);
+    expect((await chain.linesOf('short')).join()).not.toContain('a'.repeat(32));
+  }));
 
 it('points that meet cuts, restarts, a switch and a lost disk end as a full backup', () =>
   expectToHold(

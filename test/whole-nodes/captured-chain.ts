@@ -22,7 +22,11 @@ async function fullBackups(world: World): Promise<ReadonlyMap<string, ReadonlyMa
 }
 
 /** Takes a point between two equal full backups of all nodes, and compares each database with the node that gave it. */
-export async function expectChainToEqualBackup(world: World, chain: MemoryChain): Promise<void> {
+export async function expectChainToEqualBackup(
+  world: World,
+  chain: MemoryChain,
+  { hasLostSession = false } = {},
+): Promise<void> {
   const law = 'a point equals a full backup';
   const textOf = (backups: Awaited<ReturnType<typeof fullBackups>>) =>
     JSON.stringify([...backups.values()].map((databases) => [...databases]));
@@ -40,7 +44,7 @@ export async function expectChainToEqualBackup(world: World, chain: MemoryChain)
         before.get(point.node)!.get(name) ?? before.get(giver)?.get(name) ?? [],
       );
       const merged = await comparable(world, name, await chain.linesOf(name));
-      if (withHistoriesCutAs(full, merged) !== full)
+      if ((hasLostSession ? withHistoriesCutAs(full, merged) : merged) !== full)
         throw new BrokenPromise(
           law,
           `${name} at ${point.node} has\n${full.slice(0, 6_000)}\nand its pieces\n${merged.slice(0, 6_000)}`,
