@@ -6,14 +6,21 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
  */
 const longest = [
   'test/package/package.test.ts',
+  'test/strategies/',
+  'test/whole-nodes/whole-nodes.test.ts',
+  'test/whole-nodes/canaries/',
   'test/whole-nodes/',
   'test/scenarios/simulation',
   'test/client/suite.test.ts',
   'test/browsers/client.test.ts',
+  'test/servers/seaweedfs.test.ts',
+  'test/runtimes/',
+  'test/native/',
   'test/apps/',
   // It needs the sample and the apps. Beside the first files, it would build both a second time.
   'test/end-to-end/dev.test.ts',
   'test/end-to-end/rolling-upgrade.test.ts',
+  'test/end-to-end/stored-data.test.ts',
   'test/console/',
   'test/device/',
   'test/end-to-end/',

@@ -7,5 +7,5 @@ import './whole-nodes/machines/held-imports.ts';
 import { afterEach, expect, vi } from 'vitest';
 import { stopPresentRun } from './whole-nodes/machines/present-run.ts';
 
-if (expect.getState().testPath!.includes('/test/whole-nodes/')) vi.setConfig({ testTimeout: 300_000 });
+if (/\/test\/(strategies\/)?whole-nodes\b/.test(expect.getState().testPath!)) vi.setConfig({ testTimeout: 300_000 });
 afterEach(stopPresentRun);

@@ -1,20 +1,19 @@
 import { expect, it } from 'vitest';
 import { expectToHold } from './expect-to-hold.ts';
 import { findings } from './findings.ts';
+import { otherSeeds, quickSeeds } from './fixed-seeds.ts';
 import { layoutOf } from './layout.ts';
 import { drawPlan, parsePlan } from './plan.ts';
 import { runPlan } from './run.ts';
 import { failureText } from './search/report.ts';
 import { steps } from './steps.ts';
 
-/** A new kind of step changes the plans, so choose them anew when the first test fails. */
-const seeds = [51, 56, 74, 83, 136, 389, 536, 1262, 1843];
 /** In their plans people edit together while the nodes are up. Another plan may restart the nodes during all such edits. */
 const seedsWithBatches = [51, 1843];
 const seedWithLateLinks = 74;
 
 it('has seeds for every kind of step, and for every strategy with and without `fields`', () => {
-  const plans = seeds.map(drawPlan);
+  const plans = [...quickSeeds, ...otherSeeds].map(drawPlan);
   expect(new Set(plans.flatMap((plan) => plan.steps.map(({ kind }) => kind)))).toEqual(new Set(steps.keys()));
   const settings = plans.flatMap((plan) => {
     const hasFields = plan.steps.some(({ kind }) => steps.get(kind)!.needsFields);
@@ -23,7 +22,7 @@ it('has seeds for every kind of step, and for every strategy with and without `f
   expect(new Set(settings.map(({ fields, strategy }) => `${strategy} ${fields !== undefined}`)).size).toBe(6);
 });
 
-it.each(seeds)('keeps the promises of the manual with the seed %i', async (seed) => {
+it.each(otherSeeds)('keeps the promises of the manual with the seed %i', async (seed) => {
   const plan = drawPlan(seed);
   const { broken, story, traffic } = await runPlan(plan);
   expect(broken && failureText(plan, broken)).toBeUndefined();

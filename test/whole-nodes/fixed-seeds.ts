@@ -1,0 +1,5 @@
+/** Together these seeds have every kind of step. A new kind changes their plans, and whole-nodes.test.ts then asks for other seeds. */
+
+/** `npm test` runs these. */
+export const quickSeeds = [56, 1262];
+export const otherSeeds = [51, 74, 83, 136, 389, 536, 1843];
