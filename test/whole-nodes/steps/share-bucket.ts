@@ -22,7 +22,8 @@ export const step: Step = {
     const create = (path: string, body?: object) =>
       world.eventually(law, async () => {
         const answer = await world.ask('admin', stranger, `PUT ${path}`, body);
-        return isOk(answer) ? undefined : `PUT ${path}: ${textOf(answer)}`;
+        // A jump of time can leave an earlier attempt with an unknown outcome. The read below shows that it has happened.
+        return isOk(answer) || [409, 412].includes(answer.status) ? undefined : `PUT ${path}: ${textOf(answer)}`;
       });
     const photo = contentOf(random.hex(4), { isLarge: true });
     await create('/photos');
