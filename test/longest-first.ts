@@ -34,7 +34,6 @@ const longest = [
   'test/conformance/many-databases.test.ts',
   'test/conformance/lost-members.test.ts',
   'test/conformance/peer-links.test.ts',
-  'test/end-to-end/watchdog.test.ts',
   'test/conformance/',
   'src/log/',
   'src/database/',

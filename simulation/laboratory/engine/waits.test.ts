@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { isLong } from '../../../test/cases.ts';
 import {
   clientResponsesOf,
   eventsOfKind,
@@ -95,26 +94,23 @@ describe.each([
   ['a sloppy quorum', 'free-play', 2],
   ['a strict quorum', 'no-failover', 0],
 ])('under random faults of %s', (_, scenario, index) => {
-  it.each(isLong ? laboratorySeeds : laboratorySeeds.slice(0, 4))(
-    'a request fails if and only if its waits name faults, with seed %i',
-    async (seed) => {
-      const story = (await loadScenario(scenario)).stories[index]!;
-      const random = new SeededRandom(seed).fork(`${scenario} ${index}`);
-      const faults = Array.from({ length: random.between(1, 5) }, () => randomFault(random, story.setup));
-      const requests = Array.from({ length: 8 }, () => randomRequest(random, story.setup));
-      const run = underFaults(story, seed, faults, requests);
-      for (const { asked, at, outcome } of clientResponsesOf(run)) {
-        const named = waitsOf(run, asked, at).flatMap((wait) => wait.faults);
-        const message = JSON.stringify([faults, actionOf(run, asked), outcome, waitsOf(run, asked, at)]);
-        expect(named.length > 0, message).toBe(outcome !== 'ok');
-        expect(
-          named.filter((id) => !wasFelt(run, id)),
-          message,
-        ).toEqual([]);
-        expect(waitsOf(run, asked, (run.events[asked]!.at + at) / 2), message).not.toEqual([]);
-      }
-    },
-  );
+  it.each(laboratorySeeds)('a request fails if and only if its waits name faults, with seed %i', async (seed) => {
+    const story = (await loadScenario(scenario)).stories[index]!;
+    const random = new SeededRandom(seed).fork(`${scenario} ${index}`);
+    const faults = Array.from({ length: random.between(1, 5) }, () => randomFault(random, story.setup));
+    const requests = Array.from({ length: 8 }, () => randomRequest(random, story.setup));
+    const run = underFaults(story, seed, faults, requests);
+    for (const { asked, at, outcome } of clientResponsesOf(run)) {
+      const named = waitsOf(run, asked, at).flatMap((wait) => wait.faults);
+      const message = JSON.stringify([faults, actionOf(run, asked), outcome, waitsOf(run, asked, at)]);
+      expect(named.length > 0, message).toBe(outcome !== 'ok');
+      expect(
+        named.filter((id) => !wasFelt(run, id)),
+        message,
+      ).toEqual([]);
+      expect(waitsOf(run, asked, (run.events[asked]!.at + at) / 2), message).not.toEqual([]);
+    }
+  });
 });
 
 /** The fault swallowed a message, or a message went to the node that it had stopped. */

@@ -57,15 +57,25 @@ interface PendingDocument {
 
 type Write = readonly [document: PendingDocument, payload: RestorePayloadDocument];
 
+/** Counts the documents of one note in the report, and keeps the first ids. */
+class ListedIds {
+  count = 0;
+  readonly ids: string[] = [];
+
+  add(id: string): void {
+    if (this.count++ < listedIdsMax) this.ids.push(id);
+  }
+}
+
 export class DatabaseOverwriter {
   readonly #node: RunningNodeClient;
   readonly #options: OverwriterOptions;
   readonly #requests: RestoreRequestSender;
   readonly #tally: RestoreOutcomeTally;
   readonly #designIds = new Set<string>();
-  readonly #closedConflicts = { count: 0, ids: [] as string[] };
-  readonly #editedConflicts = { count: 0, ids: [] as string[] };
-  readonly #keptSharedTypes = { count: 0, ids: [] as string[] };
+  readonly #closedConflicts = new ListedIds();
+  readonly #editedConflicts = new ListedIds();
+  readonly #keptSharedTypes = new ListedIds();
   #metadata: BackupLeafMetadata | undefined;
   #batch: PendingDocument[] = [];
   #batchBytes = 0;
@@ -165,7 +175,7 @@ export class DatabaseOverwriter {
       open = await this.#attempt(open, attempt === 0);
     for (const { id, lacksSide, outcome, refusal } of documents) {
       if (outcome !== undefined) this.#tally.addExample(id, this.#tally.count(id, outcome, refusal));
-      if (lacksSide && this.#closedConflicts.count++ < listedIdsMax) this.#closedConflicts.ids.push(id);
+      if (lacksSide) this.#closedConflicts.add(id);
     }
   }
 
@@ -185,10 +195,8 @@ export class DatabaseOverwriter {
       document.outcome ??= plan.outcome;
       document.lacksSide = plan.lacksSide;
       document.refusal = undefined;
-      if (isFirst && keepsSharedTypes(document, present) && this.#keptSharedTypes.count++ < listedIdsMax)
-        this.#keptSharedTypes.ids.push(document.id);
-      if (isFirst && plan.editsBesideSide && this.#editedConflicts.count++ < listedIdsMax)
-        this.#editedConflicts.ids.push(document.id);
+      if (isFirst && keepsSharedTypes(document, present)) this.#keptSharedTypes.add(document.id);
+      if (isFirst && plan.editsBesideSide) this.#editedConflicts.add(document.id);
       if (isDryRun) continue;
       for (const leaf of plan.joinsRevisions ? document.leaves : []) joins.push([document, await payloadOf(leaf)]);
       for (const edit of plan.edits) edits.push([document, await payloadOfEdit(document, edit, present)]);
