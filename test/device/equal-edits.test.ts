@@ -93,7 +93,7 @@ it('known defect: restores no deletion over a document that was written anew wit
   knownDefect(() => expect(job).toBeDefined());
 });
 
-it('known defect: keeps a document that a device created again with its first value, beside an offline edit', async () => {
+it('keeps a document that a device created again with its first value, beside an offline edit', async () => {
   const { world, values, atNode } = await openNotes({ strategy: 'multi-leader', resolver: 'merge' });
   await atNode.put({ _id: 'job', n: 0 });
   const [ann, ben] = [world.phone('notes'), world.phone('notes')];
@@ -106,7 +106,5 @@ it('known defect: keeps a document that a device created again with its first va
     await ann.notes.sent();
   });
   await ben.notes.synced();
-  const kept = await values();
-  expect(kept).toContain(1);
-  knownDefect(() => expect(kept).toContain(0));
+  expect((await values()).sort()).toEqual([0, 1]);
 });

@@ -9,7 +9,7 @@
 
 import { type DigestFunction, generationOf, type RevisionId } from '../graph/revision.ts';
 import { findRevisionGraphNode, type RevisionGraph } from '../graph/revision-graph.ts';
-import { isJsonObject, type JsonObject } from '../json/json-values.ts';
+import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import {
   computeEditFieldVersions,
   type FieldWriteIdAllocator,
@@ -22,10 +22,13 @@ import {
   decodeFieldVersions,
   digestOfString,
   type FieldVersions,
+  type FieldWriteId,
   initialFieldVersions,
   mergeableFieldsOf,
   type RevisionBodyAndAttachments,
   type VersionedField,
+  versionedFieldNamesOf,
+  versionedSubfieldOf,
 } from './field-versions.ts';
 
 /** What a replica has of a document. */
@@ -180,10 +183,31 @@ export function deriveComparableFieldVersions(
   const versioned = new Map<RevisionId, RevisionWithFieldVersions>();
   for (const [revision, own] of contents.reverse()) {
     if (own === undefined) return undefined;
-    const [first, ...others] = sources!.get(revision)!.map((source) => versioned.get(source));
+    const before = sources!.get(revision)!.map((source) => versioned.get(source)!);
+    const recorded = readStoredFieldVersions(history, revision);
+    // The origin of field versions stands for all earlier writes, and may have written nothing itself.
+    const isNew = (writeId: FieldWriteId) =>
+      writeId !== recorded?.origin && own.descendsFrom(writeId) && !before.some((each) => each.descendsFrom(writeId));
+    const [first, ...others] = before.map((source) =>
+      recorded ? { ...source, value: differingAtNewWrites(source.value, { ...own, vector: recorded }, isNew) } : source,
+    );
     versioned.set(revision, first ? deriveFromParents([first, ...others], [revision, own], history) : own);
   }
   return sources && leaves.map((leaf) => versioned.get(leaf)!);
+}
+
+/** Makes an ancestor differ from a revision in each field that was written since, also where the write brought the old value back. */
+function differingAtNewWrites(
+  ancestor: JsonObject,
+  own: VersionedField,
+  isNew: (writeId: FieldWriteId) => boolean,
+): JsonObject {
+  const fields = [...versionedFieldNamesOf([own])].flatMap((name) => {
+    const [before, field] = [ownFieldIfJsonObject(ancestor, name), versionedSubfieldOf(own, name)];
+    if (isJsonObject(before)) return [[name, differingAtNewWrites(before, field, isNew)]];
+    return field.vector.heads.some(isNew) ? [[name, !field.value]] : [];
+  });
+  return { ...ancestor, ...Object.fromEntries(fields) };
 }
 
 /** The leaves and the revisions where histories part, each with the nearest such ancestors. Undefined when history is missing. */
