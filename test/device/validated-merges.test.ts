@@ -24,7 +24,6 @@ import type { FieldRules } from '../../src/document/merge/field-rules.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import { isLong, sizeOfRun } from '../cases.ts';
 import { admin, collect } from '../client/scene.ts';
-import { knownDefect } from '../support/known-defect.ts';
 import { holdingNewsInPushes } from './news-relay.ts';
 import { DeviceWorld, password } from './world.ts';
 
@@ -386,6 +385,55 @@ describe('a merge under a function', () => {
   });
 });
 
+describe('a value that a person changes offline and changes back', () => {
+  const schema = `if (!doc._deleted && !/^(todo|doing|done)$/.test(doc.col)) throw { forbidden: 'No such column.' };`;
+  const action = fc.record({
+    who: fc.constantFrom('ann', 'ben'),
+    does: fc.constantFrom(...'todo todo doing done tick tick pull push'.split(' ')),
+  });
+
+  it('is merged under a function that allows it as it is without a function', async () => {
+    const [checked, free] = [
+      await Board.open('multi-leader', fields, schema),
+      await Board.open('multi-leader', fields),
+    ];
+    const { _rev } = await json(admin.name, 'GET', `${free.name}/_design/rules`);
+    await ask(admin.name, 'DELETE', `${free.name}/_design/rules?rev=${_rev}`);
+    const outcomeOf = async (board: Board, actions: readonly { who: 'ann' | 'ben'; does: string }[]) => {
+      const { sides, ...phones } = await board.card();
+      for (const { does, who } of actions) {
+        const phone = phones[who];
+        // Random revision ids choose the side of a conflict that a person sees.
+        if (phone.sides.length > 1) break;
+        if (does === 'pull' || does === 'push') await phone[does]();
+        else phone.edit(({ a }: Json) => (does === 'tick' ? { a: 1 - a } : { col: does }));
+      }
+      for (const phone of [phones.ann, phones.ben]) await phone.push();
+      const shown = await sides();
+      return ['col', 'a'].map((name) => new Set(valuesOf(shown, name)));
+    };
+    const property = fc.asyncProperty(fc.array(action, { minLength: 4, maxLength: 14, size: 'max' }), async (story) => {
+      expect(await outcomeOf(checked, story)).toEqual(await outcomeOf(free, story));
+    });
+    const examples = ['ann done, ann todo, ben doing', 'ann tick, ben tick, ben tick'];
+    await fc.assert(property, { examples: examples.map(told), numRuns: sizeOfRun(4, 200) });
+  });
+
+  it('counts only in the fields that the person may change', async () => {
+    const { ann, ben, sides } = await (await Board.open('multi-leader', fields)).card();
+    await ben.edit({ title: 'mine', note: 'of Ben' }).edit({ title: 'tea', note: '' }).push();
+    await ann.edit({ title: 'milk', note: 'of Ann' }).push();
+    expect(valuesOf(await sides(), 'title', 'note')).toEqual(['milk,', 'milk,of Ann']);
+  });
+
+  it('keeps a document that somebody deletes meanwhile', async () => {
+    const { ann, ben, sides } = await (await Board.open('multi-leader', fields)).card();
+    await ann.remove().push();
+    await ben.edit({ col: 'done' }).edit({ col: 'todo' }).push();
+    expect(await sides()).toEqual([card]);
+  });
+});
+
 it('judges an edit against a parent that the node has compacted', async () => {
   const board = await Board.open('multi-leader', fields);
   const [lawful, unlawful] = [await board.card(), await board.card()];
@@ -451,7 +499,7 @@ describe.each(isLong ? strategies : strategies.slice(1, 2))('under rules about p
     });
   });
 
-  it('known defect: merges an unsent merge whose other parent the node has compacted', async () => {
+  it('merges an unsent merge whose other parent the node has compacted', async () => {
     const board = await Board.open(strategy, fields, ownVotes);
     const { ann, ben, sides } = await board.card({ votes: 0, labels: [], voted: { ann: 0, ben: 0 } });
     const voteOf = (who: string) => (now: Json) => ({
@@ -464,9 +512,8 @@ describe.each(isLong ? strategies : strategies.slice(1, 2))('under rules about p
     await ann.edit(voteOf('ann')).edit(voteOf('ann')).push();
     await board.compact();
     await ben.push();
-    const votes = valuesOf(await sides(), 'votes');
-    expect([(await sides()).some(({ voted }) => voted.ben === 1), ben.refusals]).toEqual([true, []]);
-    knownDefect(() => expect(votes).toEqual(['3']));
+    expect(await sides()).toEqual([{ votes: 3, labels: ['red'], voted: { ann: 2, ben: 1 } }]);
+    expect(ben.refusals).toEqual([]);
   });
 
   it('two people who create and edit one document offline both count', async () => {

@@ -11,6 +11,7 @@ import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../document/graph/revision-path.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import type { ResolvableLeaf } from '../../document/merge/conflict-resolution.ts';
+import type { DetourQuestion } from '../../document/merge/detours.ts';
 import { findBorrowedRevisions, pushedAncestorsOf } from '../../document/merge/pushed-revision.ts';
 import { failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
@@ -141,8 +142,9 @@ export class ReplicatedWriteReviewer {
     const { author: sender, deleted, id, marks: fieldVersions, parents = [], path, revision } = arrival;
     const { graph } = head;
     const hasContent = (each: RevisionId) => findRevisionGraphNode(graph, each)?.stored === true;
-    const isLive = (each: RevisionId) => hasContent(each) && !findRevisionGraphNode(graph, each)!.deleted;
-    const ancestor = nearestComparableAncestor(batch, head, arrival);
+    const isComparable = createComparablePredicate(batch, head);
+    const isLive = (each: RevisionId) => isComparable(each) && !findRevisionGraphNode(graph, each)!.deleted;
+    const ancestor = pushedAncestorsOf(arrival).find(isComparable);
     // Beside a tombstone or an unknown tree parent, the function still has to see a side that the revision ends.
     const parent = ancestor && isLive(ancestor) ? ancestor : (parents.find(isLive) ?? ancestor);
     if (!mayBeMerge(arrival) && (parent === undefined || hasContent(parent))) return arrival;
@@ -154,17 +156,19 @@ export class ReplicatedWriteReviewer {
       parent && parents.length < 2
         ? findBorrowedRevisions(history, parent, fieldVersions, pushedAncestorsOf(arrival))
         : [];
-    const needed = parent ? [parent] : [];
+    const needed = parent ? [parent, ...named.filter((each) => !hasContent(each))] : [];
     const request = this.#requestOf(batch, head, [...needed, ...named, ...borrowed]);
     const { attachments, body } = content;
     const pushed = { attachments, body, deleted, path, fieldVersions, parent, named, borrowed };
-    const review = await scheduleHistoryJob(
-      this.#database,
-      head,
-      'reviewPushedRevision',
-      { ...request, needed, pushed },
-      { extraWeight: body.length + (fieldVersions?.length ?? 0) },
-    );
+    const reviewWithout = (refusedDetours: DetourQuestion['paths']) =>
+      scheduleHistoryJob(
+        this.#database,
+        head,
+        'reviewPushedRevision',
+        { ...request, needed, pushed: { ...pushed, refusedDetours } },
+        { extraWeight: body.length + (fieldVersions?.length ?? 0) },
+      );
+    const review = await reviewWithout([]);
     const checked = withCheckedFieldVersions(arrival, review.fieldVersions);
     // Where conflicts stay, a person who resolves one may keep any side, as by `_conflicts`.
     if (review.merged.length === 0 && named.length > 0 && fieldVersions === undefined && !this.#mergesFields)
@@ -193,15 +197,15 @@ export class ReplicatedWriteReviewer {
         !(await Promise.all(steps.map((step) => validator.ask(functions, step, sender!, sender)))).some(Boolean);
       const overLeaves = review.overwritten.map((leaf) => ({ document: content, former: { ...leaf, id } }));
       if (!(await accepts(overLeaves))) return withCheckedFieldVersions(arrival, undefined);
-      const { detour } = review;
-      const steps = detour && [
-        { document: { ...content, body: detour.to }, former },
-        { document: content, former: { ...(former ?? content), body: detour.from } },
-      ];
-      return { ...checked, former, marks: steps && (await accepts(steps)) ? detour.fieldVersions : checked.marks };
+      const refused: DetourQuestion['paths'][] = [];
+      for (const { from, paths, to } of review.detours) {
+        const back = { document: content, former: { ...(former ?? content), ...from } };
+        if (!(await accepts(to ? [{ document: { ...content, ...to }, former }, back] : [back]))) refused.push(paths);
+      }
+      const allowed = refused.length > 0 ? await reviewWithout(refused.flat()) : review;
+      return { ...checked, former, marks: allowed.fieldVersions };
     }
-    const sides = request.leaves.filter((leaf) => review.merged.includes(leaf.revision));
-    const merge = { id, functions, sides, sender, isSendersChoice: !this.#mergesFields };
+    const merge = { id, functions, sides: review.merged, sender, isSendersChoice: !this.#mergesFields };
     const refusal = await refusalOfMerge(validator, { attachments, body, deleted, revision }, merge);
     // The function may have answered about another user, or have failed. Neither may make the device sign in or try again.
     return refusal ? failure('forbidden', refusal.reason) : { ...checked, passed: functions };
@@ -258,17 +262,16 @@ function withCheckedFieldVersions(arrival: ReplicatedRevision, fieldVersions: st
   return arrival.author!.isAdmin ? arrival : { ...arrival, marks: fieldVersions };
 }
 
-function nearestComparableAncestor(
-  batch: WriteBatch,
-  head: DocumentHead,
-  arrival: ReplicatedRevision,
-): RevisionId | undefined {
-  let readsLeft = batch.keepsFieldVersions ? outlinesMax : 0;
-  return pushedAncestorsOf(arrival).find((revision) => {
-    const node = findRevisionGraphNode(head.graph, revision);
+/** Tells whether the content or the outline of a revision is here. */
+function createComparablePredicate(batch: WriteBatch, { graph, id }: DocumentHead): (revision: RevisionId) => boolean {
+  const outlined = new Map<RevisionId, boolean | undefined>();
+  return (revision) => {
+    const node = findRevisionGraphNode(graph, revision);
     if (node === undefined || node.stored) return node !== undefined;
-    return readsLeft-- > 0 && batch.fieldVersionsOf(head.id, revision)?.includes('"outline":');
-  });
+    if (batch.keepsFieldVersions && !outlined.has(revision) && outlined.size < outlinesMax)
+      outlined.set(revision, batch.fieldVersionsOf(id, revision)?.includes('"outline":'));
+    return outlined.get(revision) === true;
+  };
 }
 
 function unmergedParentError(): TercetError {

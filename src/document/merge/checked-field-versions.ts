@@ -2,13 +2,15 @@
  * Limits the field versions of a pushed edit to the change that a validation function has seen. pushed-revision.ts calls it. The
  * function sees only the body, but the next merge follows the field versions:
  *
- *     title is unchanged, and its vector claims a later write     →  the vector of the base takes its place
- *     votes has grown by 1, and its tally by 1,000 and by -999    →  the function is asked about a detour (pushed-tallies.ts)
+ *     title is unchanged, and its vector names another's write    →  the vector of the base takes its place
+ *     title is unchanged, and its vector names the sender's write →  the function is asked about a detour (detours.ts)
+ *     votes has grown by 1, and its tally by 1,000 and by -999    →  likewise (pushed-tallies.ts)
  *
  * The tallies of an honest edit stay as they are, because its device goes on merging by its own copy of them.
  */
 
 import { isJsonObject } from '../json/json-values.ts';
+import { type Detour, guessDetourValue } from './detours.ts';
 import { fieldValueComparisonKey, findUnseenFieldWrites } from './field-merge.ts';
 import {
   buildObjectVersionVector,
@@ -25,8 +27,8 @@ import { joinWriteTimes, withWriteTimes } from './write-times.ts';
 
 type VersionedDocument = VersionedField<FieldVersions>;
 
-/** Decides whether the tally of the field at `path` stays although it has this detour. */
-export type DetourPredicate = (path: readonly string[], detour: unknown) => boolean;
+/** Decides whether a field keeps the sender's vector and tally although they tell of this detour. */
+type DetourPredicate = (detour: Detour) => boolean;
 
 /**
  * `overwritten` are the leaves with a write that the field versions claim to have seen, and that no base has seen.
@@ -64,8 +66,10 @@ function checkField(
   if (!isJsonObject(value)) {
     const own = asTalliedSide(field);
     const detour = own && findDetour(own, base, [...bases, ...leaves]);
-    const isKept = own && (detour === undefined || allowsDetour(path, detour));
+    const isKept = own && (detour === undefined || allowsDetour({ path, value: detour, isGuessed: false }));
     isChanged ||= isKept === true && detour !== undefined;
+    if (!isChanged && !own && !base.vector.tally && field.vector.heads.some(field.descendsFrom))
+      isChanged = allowsDetour({ path, value: guessDetourValue(value, leaves), isGuessed: true });
     const { born, heads, members, past } = isChanged ? field.vector : base.vector;
     const tally = isKept ? own.tally : isChanged ? undefined : base.vector.tally;
     return { isChanged, vector: { heads, past, born, members, tally } };

@@ -1,9 +1,10 @@
 /**
  * Rebuilds the content of a compacted revision from its outline (traced-field-versions.ts), so that a validation function can
- * compare a late edit with its real parent. pushed-revision.ts calls it. The outline has a hash of each value, and the values
+ * compare a late edit with its real parents. pushed-revision.ts calls it. The outline has a hash of each value, and the values
  * themselves are mostly still in the edit or in a leaf.
  */
 
+import type { AttachmentStub } from '../document.ts';
 import type { RevisionId } from '../graph/revision.ts';
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
@@ -60,8 +61,13 @@ export function contentOfOutline(
   };
   const stored = readStoredFieldVersions(history, revision);
   const rebuilt = rebuild(stored?.outline ?? {}, stored, contents) as JsonObject;
-  const { _attachments, ...fields } = mergedFieldsToDocument(rebuilt);
   const stubs = contents.flatMap(({ attachments }) => attachments);
+  return contentOfFields(rebuilt, stubs);
+}
+
+/** Undoes `mergeableFieldsOf` for a validation function. An attachment that is not among `stubs` becomes an empty one. */
+export function contentOfFields(mergeable: JsonObject, stubs: readonly AttachmentStub[]): RevisionBodyAndAttachments {
+  const { _attachments, ...fields } = mergedFieldsToDocument(mergeable);
   const attachments = Object.entries(isJsonObject(_attachments) ? _attachments : {}).map(
     ([name, blob]) => stubs.find((stub) => stub.name === name && stub.blob === blob) ?? { ...lostAttachment, name },
   );

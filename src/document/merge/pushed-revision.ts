@@ -15,10 +15,10 @@
 import type { RevisionPath } from '../document.ts';
 import { formatRevisionId, generationOf, type RevisionId } from '../graph/revision.ts';
 import { findRevisionGraphNode, isLeafRevision } from '../graph/revision-graph.ts';
-import { canonicalStoredJson } from '../json/canonical-json.ts';
-import { isJsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
-import { checkPushedFieldVersions, type DetourPredicate } from './checked-field-versions.ts';
+import { isJsonObject } from '../json/json-values.ts';
+import { checkPushedFieldVersions } from './checked-field-versions.ts';
 import type { MultiParentRevision, ResolvableLeaf } from './conflict-resolution.ts';
+import { type Detour, type DetourQuestion, questionsAboutDetours } from './detours.ts';
 import { fieldValueComparisonKey } from './field-merge.ts';
 import {
   decodeFieldVersions,
@@ -26,7 +26,6 @@ import {
   type FieldVersions,
   generationOfWrite,
   mergeableFieldsOf,
-  parseRevisionBody,
   type RevisionBodyAndAttachments,
   splitFieldWriteId,
   type VersionedField,
@@ -51,15 +50,16 @@ export interface PushedRevision extends RevisionBodyAndAttachments {
   readonly fieldVersions: string | undefined;
   /** The nearest ancestor whose content or outline is here. */
   readonly parent: RevisionId | undefined;
-  /** Its further parents whose contents are here. */
+  /** Its further parents whose contents or outlines are here. */
   readonly named: readonly RevisionId[];
   /** See {@link findBorrowedRevisions}. */
   readonly borrowed: readonly RevisionId[];
+  readonly refusedDetours: DetourQuestion['paths'];
 }
 
 export interface PushedRevisionReview {
   /** The revisions that it merges. Empty for an edit. */
-  readonly merged: readonly RevisionId[];
+  readonly merged: readonly ResolvableLeaf[];
   readonly base: RevisionBodyAndAttachments | undefined;
   /** The sides that it ends although the rule would keep them, because they have contested values. */
   readonly overruled: readonly ResolvableLeaf[];
@@ -67,8 +67,8 @@ export interface PushedRevisionReview {
   readonly overwritten: readonly ResolvableLeaf[];
   /** The field versions as far as they agree with the change from `base`. */
   readonly fieldVersions: string | undefined;
-  /** Fuller field versions, for a sender who may write the body `to` over the base, and the revision over `from` (pushed-tallies.ts). */
-  readonly detour?: { readonly to: Uint8Array; readonly from: Uint8Array; readonly fieldVersions: string | undefined };
+  /** The review holds only if the function accepts all of these. Otherwise it is repeated with `refusedDetours`. */
+  readonly detours: readonly DetourQuestion[];
 }
 
 type Side = ResolvableLeaf | MultiParentRevision;
@@ -105,14 +105,19 @@ export function findBorrowedRevisions(
   return [...found];
 }
 
-/** @param context its `leaves` are the live leaves, and the stored revisions that the pushed one builds on */
-export function reviewPushedRevision(pushed: PushedRevision, context: LeafMergeInput): PushedRevisionReview {
-  const { history, leaves } = context;
+/** @param given its `leaves` are the live leaves, and the stored revisions that the pushed one builds on */
+export function reviewPushedRevision(pushed: PushedRevision, given: LeafMergeInput): PushedRevisionReview {
+  const { history, leaves } = given;
   const { borrowed, named, parent } = pushed;
   const own = versionedPushedRevision(pushed, history);
   const live = leaves.filter(({ deleted, revision }) => !deleted && isLeafRevision(history.graph, revision));
-  const stored = leaves.find(({ revision }) => revision === parent);
+  const others = live.map((leaf) => ({
+    ...leaf,
+    ...(versionedSide(history, leaf) ?? unversioned(mergeableFieldsOf(leaf))),
+  }));
   const parents = parent === undefined ? [] : [...new Set([parent, ...named])];
+  const context = withRebuiltParents(given, parents, [{ ...pushed, ...own }, ...others]);
+  const stored = context.leaves.find(({ revision }) => revision === parent);
   let merged = stored === undefined || stored.deleted ? [] : [...new Set([...parents, ...borrowed])];
   let sides = sidesAfterMerge(merged, parents, context);
   // A stand-in may be newer than the revision that the sender had.
@@ -121,35 +126,54 @@ export function reviewPushedRevision(pushed: PushedRevision, context: LeafMergeI
     sides = sidesAfterMerge(merged, parents, context);
   }
   const [merge] = sides;
-  if (sides.length === 1 && 'parents' in merge! && !pushed.deleted && isSameMerge(merge, pushed, own.vector))
-    return { merged, base: merge, overruled: [], overwritten: [], fieldVersions: merge.marks };
-  const others = live.map((leaf) => ({
-    ...leaf,
-    ...(versionedSide(history, leaf) ?? unversioned(mergeableFieldsOf(leaf))),
-  }));
-  const base = merge ?? stored ?? (parent && contentOfOutline(history, parent, [{ ...pushed, ...own }, ...others]));
-  const review = { merged: [], base, overruled: sides.slice(1), overwritten: [], fieldVersions: undefined };
+  const base = merge ?? stored;
+  const review = {
+    merged: [],
+    base,
+    overruled: sides.slice(1),
+    overwritten: [],
+    fieldVersions: undefined,
+    detours: [],
+  };
+  if (sides.length === 1 && 'parents' in merge! && !pushed.deleted && isSameMerge(merge, pushed, own))
+    return {
+      ...review,
+      merged: context.leaves.filter(({ revision }) => merged.includes(revision)),
+      fieldVersions: merge.marks,
+    };
   if (own.vector === emptyVersionVector) return review;
-  const bases = (merge ? sides : parent ? [{ ...base!, revision: parent }] : []).flatMap(
+  const bases = (merge ? sides : stored ? [stored] : []).flatMap(
     (side) => versionedSide(history, side, own.vector) ?? [],
   );
   const isComparable = bases.length > 0 && bases[0]!.vector.origin === own.vector.origin;
-  const check = (allowsDetour: DetourPredicate) =>
-    checkPushedFieldVersions(own, isComparable ? bases : [unversioned(undefined)], others, allowsDetour);
-  const detours: Parameters<DetourPredicate>[] = [];
-  const { fieldVersions, overwritten } = check((...detour) => detours.push(detour) > 0);
+  const refused = new Set(pushed.refusedDetours.map((path) => JSON.stringify(path)));
+  const detours: Detour[] = [];
+  const allowsDetour = (detour: Detour) => !refused.has(JSON.stringify(detour.path)) && detours.push(detour) > 0;
+  const checked = checkPushedFieldVersions(own, isComparable ? bases : [unversioned(undefined)], others, allowsDetour);
   // Without a base, nothing tells which fields the sender has changed since his ancestors.
   const isBlind = !isComparable && pushedAncestorsOf(pushed).some((each) => findRevisionGraphNode(history.graph, each));
-  const checked = {
+  return {
     ...review,
-    fieldVersions,
-    overwritten: live.filter((_, at) => isBlind || overwritten.includes(others[at]!)),
+    fieldVersions: checked.fieldVersions,
+    overwritten: live.filter((_, at) => isBlind || checked.overwritten.includes(others[at]!)),
+    detours: questionsAboutDetours(detours, { base: base ?? pushed, pushed }),
   };
-  if (detours.length === 0) return checked;
-  const withDetours = (content: RevisionBodyAndAttachments) =>
-    new TextEncoder().encode(canonicalStoredJson(withValuesAt(parseRevisionBody(content), detours)));
-  const detour = { to: withDetours(pushed), from: withDetours(base ?? pushed), fieldVersions };
-  return { ...checked, detour, fieldVersions: check(() => false).fieldVersions };
+}
+
+/** Adds the parents that a compaction has reduced to outlines, so that they can be merged like the others. */
+function withRebuiltParents(
+  { history, leaves, rule }: LeafMergeInput,
+  parents: readonly RevisionId[],
+  known: Parameters<typeof contentOfOutline>[2],
+): LeafMergeInput {
+  const rebuilt = parents
+    .filter((parent) => !leaves.some(({ revision }) => revision === parent))
+    .map((revision) => {
+      const { deleted } = findRevisionGraphNode(history.graph, revision)!;
+      return { ...contentOfOutline(history, revision, known), revision, deleted, stamp: undefined };
+    });
+  const contentOf = (each: RevisionId) => rebuilt.find(({ revision }) => revision === each) ?? history.contentOf(each);
+  return { rule, leaves: [...leaves, ...rebuilt], history: { ...history, contentOf } };
 }
 
 /** The revisions of its path before itself, the nearest first. */
@@ -157,19 +181,15 @@ export function pushedAncestorsOf({ path }: Pick<PushedRevision, 'path'>): reado
   return path.ids.slice(1).map((digest, back) => formatRevisionId(path.start - 1 - back, digest));
 }
 
-/** An edit may come to the number that a merge has, by another vote. A device of 0.4.0 sends no tallies. */
-function isSameMerge(merge: MultiParentRevision, pushed: PushedRevision, own: FieldVersions): boolean {
+/** An edit may come to the content of a merge, by another vote or by a value that it changes back. A device of 0.4.0 sends no tallies. */
+function isSameMerge(
+  merge: MultiParentRevision,
+  pushed: PushedRevision,
+  { descendsFrom, vector: own }: VersionedDocument,
+): boolean {
+  if ([...writeIdsOf(pushed.fieldVersions)].some(descendsFrom)) return false;
   const counted = formatTallies(decodeFieldVersions(merge.marks ?? '') ?? emptyVersionVector);
   return hasSameContent(merge, pushed) && (!own.times || formatTallies(own) === counted);
-}
-
-function withValuesAt(object: unknown, values: readonly Parameters<DetourPredicate>[], depth = 0): unknown {
-  if (values[0]![0].length === depth) return values[0]![1];
-  const changed = [...new Set(values.map(([path]) => path[depth]!))].map((name) => {
-    const inner = values.filter(([path]) => path[depth] === name);
-    return [name, withValuesAt(ownFieldIfJsonObject(object, name), inner, depth + 1)];
-  });
-  return { ...(isJsonObject(object) && object), ...Object.fromEntries(changed) };
 }
 
 function unversioned(value: unknown): VersionedDocument {

@@ -1,0 +1,73 @@
+/**
+ * A device pushes several edits as one change, so a validation function misses the values in between. Such a value is a *detour*.
+ * checked-field-versions.ts finds detours, and this file makes the documents about which the function is then asked.
+ *
+ *     done: false → false     the sender claims a write       may he change `done` from true to false?
+ *     votes: 5 → 5            his tally has +1 and -1         may he write 6, and then 5?
+ */
+
+import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
+import { fieldValueComparisonKey } from './field-merge.ts';
+import { mergeableFieldsOf, type RevisionBodyAndAttachments, type VersionedField } from './field-versions.ts';
+import { contentOfFields } from './outlined-content.ts';
+
+export interface Detour {
+  readonly path: readonly string[];
+  readonly value: unknown;
+  /** Only a tally tells the real value in between. A guess may break a schema, so it stands only in the old document. */
+  readonly isGuessed: boolean;
+}
+
+/** May the sender write `to` over his base, and his revision over `from`? The answer counts for the fields at `paths`. */
+export interface DetourQuestion {
+  readonly paths: readonly Detour['path'][];
+  readonly to: RevisionBodyAndAttachments | undefined;
+  readonly from: RevisionBodyAndAttachments;
+}
+
+/** Each question copies the document. Further fields share one question. */
+const separateGuessesMax = 16;
+
+/** The value that the write would replace in another side, or else another value of the same type. */
+export function guessDetourValue(value: unknown, leaves: readonly VersionedField[]): unknown {
+  const rival = leaves.find((leaf) => fieldValueComparisonKey(leaf.value) !== fieldValueComparisonKey(value));
+  if (rival) return rival.value;
+  if (typeof value === 'string') return `${value}?`;
+  if (typeof value === 'number') return value + 1;
+  return Array.isArray(value) && value.length > 0 ? value.slice(0, -1) : !value;
+}
+
+/** Each guess gets a question of its own, so that a protected field does not take the other writes with it. */
+export function questionsAboutDetours(
+  detours: readonly Detour[],
+  { base, pushed }: Readonly<Record<'base' | 'pushed', RevisionBodyAndAttachments>>,
+): readonly DetourQuestion[] {
+  const guesses = detours.filter(({ isGuessed }) => isGuessed);
+  const groups = [
+    detours.filter(({ isGuessed }) => !isGuessed),
+    ...guesses.slice(0, separateGuessesMax).map((guess) => [guess]),
+    guesses.slice(separateGuessesMax),
+  ];
+  return groups
+    .filter((group) => group.length > 0)
+    .map((group) => {
+      const withDetours = (content: RevisionBodyAndAttachments) =>
+        contentOfFields(withValuesAt(mergeableFieldsOf(content), group) as JsonObject, content.attachments);
+      const to = group[0]!.isGuessed ? undefined : withDetours(pushed);
+      return { paths: group.map(({ path }) => path), to, from: withDetours(base) };
+    });
+}
+
+function withValuesAt(object: unknown, detours: readonly Detour[], depth = 0): unknown {
+  if (detours[0]!.path.length === depth) return detours[0]!.value;
+  const byName = new Map<string, Detour[]>();
+  for (const detour of detours) {
+    const name = detour.path[depth]!;
+    if (!byName.has(name)) byName.set(name, []);
+    byName.get(name)!.push(detour);
+  }
+  const fields = new Map<string, unknown>(Object.entries(isJsonObject(object) ? object : {}));
+  for (const [name, inner] of byName)
+    fields.set(name, withValuesAt(ownFieldIfJsonObject(object, name), inner, depth + 1));
+  return Object.fromEntries([...fields].filter(([, value]) => value !== undefined));
+}
