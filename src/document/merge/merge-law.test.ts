@@ -8,6 +8,8 @@ import { isJsonObject, type JsonObject } from '../json/json-values.ts';
 const numRuns = sizeOfRun(20, 1_000);
 /** Shrinking a story takes a quarter of an hour, in which the run seems to hang. */
 const endOnFailure = true;
+/** The manual's limit: further sides keep their contested values, but receive no changes of other fields. */
+const updatedSidesMax = 8;
 
 /** The model: a replica is the set of writes that it has heard of. A write names those of its field that its author had seen. */
 interface Write {
@@ -60,15 +62,16 @@ function expectLaw({ sides }: MergingTestReplica, known: Writes): void {
     .filter((path) => !places.some((object) => isInside(path, object) && valuesOf(known, object).join() !== 'object'))
     .map((path) => ({ path, values: valuesOf(known, path) }));
   const needed = judged.reduce((sum, { values }) => sum + values.length - 1, 1);
-  // The manual's limit: at most eight sides receive the changes of other fields.
-  fc.pre(Math.min(needed, sides.length) <= 8);
   for (const { path, values } of judged) {
-    const shown = [...new Set(sides.map((side) => nameOf(valueAt(side, path))))].sort();
+    const all = sides.map((side) => nameOf(valueAt(side, path)));
+    const shown = [...new Set(all.filter((value, rank) => rank < updatedSidesMax || values.includes(value)))].sort();
     const lawful = shown.filter((value) => values.includes(value) || !mayComeBack(known, path, value));
     expect(lawful, path).toEqual(values);
     fc.pre(lawful.length === shown.length);
   }
-  if (!isAnyObjectContested(known)) expect(sides.length).toBeLessThanOrEqual(needed);
+  if (needed <= updatedSidesMax && !isAnyObjectContested(known)) expect(sides.length).toBeLessThanOrEqual(needed);
+  // The model cannot say what the editor of an outdated side has seen.
+  fc.pre(sides.length <= updatedSidesMax);
 }
 
 /** The manual's limit: the very same edit at two replicas is recognised only among the last six replaced writes. */
@@ -207,6 +210,16 @@ it('does so with PouchDB among the writers, also after the revision that it edit
 it('does so where people keep writing the same few values', () => {
   tellAll(stories({ pouch: 4, pouchPulls: 1 }, changes(['a', 'c'], [0, 1, 2])), numRuns * 3);
 }, 600_000);
+
+it('remembers the replaced writes of a compacted revision that PouchDB edits', () => {
+  const story = 'edit 2 a 2, copy 0 2, edit 2 a 2, pouch 0 c 1, pouch 0 a 1, edit 0 c 1, compact 0, pouch 0 c 2';
+  const steps = story.split(', ').map((step) => {
+    const [kind, at, pathOrSource = '', value] = step.split(' ');
+    const change = { path: pathOrSource, value: Number(value) };
+    return { kind: kind!, at: Number(at), from: Number(pathOrSource) || 0, change };
+  });
+  tell([3, steps]);
+});
 
 it('does so for replicas that were away for longer than the history is kept', () => {
   tellAll(stories({ many: 1 }), Math.ceil(numRuns / 5), 10);

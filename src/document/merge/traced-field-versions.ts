@@ -19,9 +19,11 @@ import { fieldValueComparisonKey } from './field-merge.ts';
 import type { FieldRules } from './field-rules.ts';
 import {
   createAncestorWritePredicate,
+  createSeenWritePredicate,
   decodeFieldVersions,
   digestOfString,
   type FieldVersions,
+  type FieldVersionVector,
   type FieldWriteId,
   initialFieldVersions,
   mergeableFieldsOf,
@@ -62,13 +64,29 @@ export function outlineOf(value: JsonObject, digest: DigestFunction): JsonObject
 }
 
 export function readStoredFieldVersions(
-  { digest, fieldVersionsOf }: DocumentHistoryReader,
+  { digest, fieldVersionsOf, graph }: DocumentHistoryReader,
   revision: RevisionId,
 ): FieldVersions | undefined {
   const text = fieldVersionsOf(revision);
   const stored = text === undefined ? undefined : decodeFieldVersions(text);
+  if (stored?.outline) {
+    // The winner may be the very revision whose field versions are being derived.
+    const later = graph.leaves.slice(0, 2).flatMap((leaf) => fieldVersionsOf(leaf.revision) ?? [])[0];
+    return withPastOf(stored, later === undefined ? undefined : decodeFieldVersions(later));
+  }
   // A first revision needs no stored field versions.
   return stored ?? (generationOf(revision) === 1 ? initialFieldVersions(revision, digest) : undefined);
+}
+
+/** An outline lacks the replaced writes. A later revision tells them for each field that nobody has written since. */
+function withPastOf<Of extends FieldVersionVector>(outlined: Of, later: FieldVersionVector | undefined): Of {
+  if (later === undefined) return outlined;
+  const fields = Object.entries(outlined.members ?? {}).map(([name, each]) => [
+    name,
+    withPastOf(each, ownFieldIfJsonObject(later.members, name) as FieldVersionVector | undefined),
+  ]);
+  const { past } = later.heads.every(createSeenWritePredicate(outlined.heads)) ? later : outlined;
+  return { ...outlined, past, members: outlined.members && Object.fromEntries(fields) };
 }
 
 /** A revision as the first one that has field versions. Undefined when neither its content nor its outline is here. */
