@@ -134,10 +134,11 @@ export class RaftDatabaseWritePath implements DatabaseWritePath {
   edit(edits: readonly DocumentEdit[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
     const { ack, database, forward, log } = this.#context;
     if (options.onBehalfOf !== undefined && !log.isLeading) return forward(edits, options);
+    // A deposed leader may bring an earlier attempt back, and under `fields` that attempt then counts (late-revision.ts).
+    // This throws for a deleted database, so it comes before the edit begins, whose rejection nobody would handle.
+    const mayAttemptReturn = mayAckBeforeCommit(ack(), options) && database.fieldRules() !== undefined;
     const logging = this.#logSweptContents(edits, options);
     const editing = logging === undefined ? this.#edit(edits, options) : logging.then(() => this.#edit(edits, options));
-    // A deposed leader may bring an earlier attempt back, and under `fields` that attempt then counts (late-revision.ts).
-    const mayAttemptReturn = mayAckBeforeCommit(ack(), options) && database.fieldRules() !== undefined;
     return mayAttemptReturn ? editing.then((outcomes) => outcomes.map(asOutcomeOfOneAttempt)) : editing;
   }
 
