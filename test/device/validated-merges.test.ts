@@ -24,6 +24,7 @@ import type { FieldRules } from '../../src/document/merge/field-rules.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import { isLong, sizeOfRun } from '../cases.ts';
 import { admin, collect } from '../client/scene.ts';
+import { knownDefect } from '../support/known-defect.ts';
 import { holdingNewsInPushes } from './news-relay.ts';
 import { DeviceWorld, password } from './world.ts';
 
@@ -424,6 +425,18 @@ describe('a value that a person changes offline and changes back', () => {
     await ben.edit({ title: 'mine', note: 'of Ben' }).edit({ title: 'tea', note: '' }).push();
     await ann.edit({ title: 'milk', note: 'of Ann' }).push();
     expect(valuesOf(await sides(), 'title', 'note')).toEqual(['milk,', 'milk,of Ann']);
+  });
+
+  it.each([
+    { what: 'stays beside an earlier', isRivalFirst: true, mark: (expectRight: () => void) => expectRight() },
+    { what: 'known defect: stays beside a later', isRivalFirst: false, mark: knownDefect },
+  ])('$what push, under a function that checks the old value', async ({ isRivalFirst, mark }) => {
+    const board = await Board.open('multi-leader', fields, `if (old) ${schema.replace('doc.col', 'old.col')}`);
+    const { ann, ben, sides } = await board.card();
+    const phones = [ann.edit({ col: 'doing' }), ben.edit({ col: 'done' }).edit({ col: 'todo' })];
+    for (const phone of isRivalFirst ? phones : phones.toReversed()) await phone.push();
+    const columns = valuesOf(await sides(), 'col');
+    mark(() => expect(columns).toEqual(['doing', 'todo']));
   });
 
   it('keeps a document that somebody deletes meanwhile', async () => {

@@ -220,7 +220,7 @@ function differingAtNewWrites(
   own: VersionedField,
   isNew: (writeId: FieldWriteId) => boolean,
 ): JsonObject {
-  const fields = [...versionedFieldNamesOf([own])].flatMap((name) => {
+  const fields = [...versionedFieldNamesOf([own])].flatMap((name): [string, unknown][] => {
     const [before, field] = [ownFieldIfJsonObject(ancestor, name), versionedSubfieldOf(own, name)];
     if (isJsonObject(before)) return [[name, differingAtNewWrites(before, field, isNew)]];
     return field.vector.heads.some(isNew) ? [[name, !field.value]] : [];
