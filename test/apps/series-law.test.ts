@@ -226,6 +226,12 @@ test('a change that another device has made and replaced at the same occurrence 
   expect(play(kinds[0]!, steps)).toBe('asked');
 });
 
+test('an occurrence keeps its own title when its place changes, also if the series has the same title', () => {
+  const step = (scope: Scope, thing: Thing, at = 5): Step => ({ device: 0, at, scope, thing, pick: 0 });
+  const steps = [step('this', 'title'), step('following', 'title'), step('this', 'place'), step('all', 'title', 0)];
+  expect(play(kinds[0]!, steps)).toBe('joined');
+});
+
 type Act = readonly [day: string, scope: Scope, changes: Changes | 'cancel'];
 const seven = (day: string) => ({ when: `${day}T19:00/${day}T20:00` });
 

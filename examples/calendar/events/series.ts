@@ -54,7 +54,9 @@ export function change(edit: Edit, scope: Scope): EventFields {
   const { event, day, changes } = edit;
   if (scope === 'this') {
     const own = differences(usualAt(event, day), { ...detailsAt(event, day), ...changes });
-    return withException(event, day, own);
+    const before = event.exceptions?.[day];
+    const untouched = Object.entries(typeof before === 'object' ? before : {}).filter(([name]) => !(name in changes));
+    return withException(event, day, { ...Object.fromEntries(untouched), ...own });
   }
   if (changes.repeat === '' && scope === 'all') {
     const none = { repeat: undefined, exceptions: undefined, following: undefined, ended: undefined };
