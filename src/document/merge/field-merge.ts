@@ -190,7 +190,7 @@ export function findUnseenFieldWrites(
   };
 }
 
-interface FieldMergeOptions extends Partial<Pick<FieldMergeContext, 'scope' | 'times'>> {
+export interface FieldMergeOptions extends Partial<Pick<FieldMergeContext, 'scope' | 'times'>> {
   readonly dropped: readonly FieldVersionVector[];
   readonly sidesMax: number;
 }

@@ -211,8 +211,16 @@ it('does so where people keep writing the same few values', () => {
   tellAll(stories({ pouch: 4, pouchPulls: 1 }, changes(['a', 'c'], [0, 1, 2])), numRuns * 3);
 }, 600_000);
 
-it('remembers the replaced writes of a compacted revision that PouchDB edits', () => {
-  const story = 'edit 2 a 2, copy 0 2, edit 2 a 2, pouch 0 c 1, pouch 0 a 1, edit 0 c 1, compact 0, pouch 0 c 2';
+it.each([
+  [
+    'remembers the replaced writes of a compacted revision that PouchDB edits',
+    'edit 2 a 2, copy 0 2, edit 2 a 2, pouch 0 c 1, pouch 0 a 1, edit 0 c 1, compact 0, pouch 0 c 2',
+  ],
+  [
+    "tells a person's choice between two sides from a merge that a third side has allowed",
+    'edit 2 c 1, pouch 0 a 1, edit 2 a 1, edit 2 a 0, copy 2 0, copy 0 2, pouch 0 a 2, edit 0 a 2, settle 2',
+  ],
+])('%s', (_, story) => {
   const steps = story.split(', ').map((step) => {
     const [kind, at, pathOrSource = '', value] = step.split(' ');
     const change = { path: pathOrSource, value: Number(value) };

@@ -31,7 +31,12 @@ import {
   type ResolvableLeaf,
 } from './conflict-resolution.ts';
 import { withFewHeads } from './crowded-heads.ts';
-import { findUnseenFieldWrites, mergeDocumentsByField } from './field-merge.ts';
+import {
+  type FieldMergeOptions,
+  findUnseenFieldWrites,
+  type MergedConflictSide,
+  mergeDocumentsByField,
+} from './field-merge.ts';
 import { revisionDigestUnderRules } from './field-rule-flags.ts';
 import { documentRuleScope } from './field-rules.ts';
 import {
@@ -214,7 +219,8 @@ function goalsOf(
 ): readonly Goal[] {
   const ownTexts = sides.map((_, at) => canonicalStoredJson(texts[at] ?? {}));
   const [scope, times] = [documentRuleScope(rules), joinWriteTimes(sides.map(({ vector }) => vector))];
-  const joined = mergeDocumentsByField(sides, ownTexts, { dropped, scope, times, sidesMax: updatedSidesMax });
+  const options = { dropped, scope, times, sidesMax: updatedSidesMax };
+  const joined = mergeDocumentsByField(sides, ownTexts, options);
   const talliesOf = (field: Pick<Side, 'vector'>) => (scope.hasTallies ? formatTallies(field.vector) : '');
   // Of equal contents the one that was attached last counts, because somebody may have corrected its type.
   const all = sides
@@ -253,13 +259,21 @@ function goalsOf(
     const tallies = fieldVersions === undefined || talliesOf(result) === talliesOf(side) ? '' : talliesOf(result);
     const isBehind = isUpdated && (!hasSameContent(leaf, next) || tallies !== '' || lacksVersions());
     const hasNewOrigin = isUpdated && (stored === undefined || stored.origin !== side.vector.origin);
-    const unseen =
-      fieldVersions && areStored && joined.length > 1 ? findUnseenFieldWrites([side, ...others], result) : undefined;
-    const borrowed = (joined.length > 1 && (unseen ? canonicalStoredJson(unseen) : '') + tallies) || undefined;
+    const writes =
+      fieldVersions && areStored && joined.length > 1 ? nameBorrowedWrites([side, ...others], result, options) : '';
+    const borrowed = (joined.length > 1 && writes + tallies) || undefined;
     const isFlagged = takesFirstText(result.indexes[0]!);
     const absorbed = others.map((other) => other.leaf);
     return { leaf, absorbed, next, borrowed, isFlagged, isBehind, hasNewOrigin };
   });
+}
+
+/** Empty when the parents alone lead to the result. */
+function nameBorrowedWrites(parents: readonly Side[], result: MergedConflictSide, options: FieldMergeOptions): string {
+  const unseen = findUnseenFieldWrites(parents, result);
+  if (unseen) return canonicalStoredJson(unseen);
+  // A third side has replaced a contested value. A person who lacks that side may choose the same content, and that is a write.
+  return parents.length > 1 && mergeDocumentsByField(parents, [], options).length > 1 ? 'replaced' : '';
 }
 
 function resolutionOf(
