@@ -117,7 +117,8 @@ export class PointWriter {
   /** It may be called again after a failure. @throws AnotherPointWriterError, ObjectStoreError, NodeAdminRequestError, OptionsError */
   async write(): Promise<WrittenPoint> {
     for (;;) {
-      if (this.#isInDoubt) await this.#resolveDoubt();
+      // Without a chain, no monitor looks for another writer, whose expiry may have freed the next number.
+      if (this.#isInDoubt || this.#chain === undefined) await this.#resolveDoubt();
       const result = await this.#chain?.monitor.check();
       if (result?.kind === 'continued') await this.#resolveDoubt();
       if (result?.kind === 'damaged') this.#endChain(`The last chain is damaged: ${result.reason}`);

@@ -50,8 +50,9 @@ async function expectRestores(target: PointTarget, atMs: number, mayBeDamaged = 
   );
 }
 
-test('each time within --keep restores, after failures, restarts and second commands', async () => {
-  for (const seed of seeds) {
+test.each(seeds)(
+  'each time within --keep restores, after failures, restarts and second commands: seed %i',
+  async (seed) => {
     const target = new PointTarget(seed);
     const { clock, random } = target;
     const options = { keepMs: seed % 4 === 0 ? undefined : keepMs };
@@ -75,7 +76,15 @@ test('each time within --keep restores, after failures, restarts and second comm
     expect(chains.flatMap(({ damage }) => damage)).toEqual([]);
     if (options.keepMs === undefined) expect(target.requests.filter(({ method }) => method === 'delete')).toEqual([]);
     else expect(chains.filter(({ chain }) => chain.firstAtMs <= clock.now() - keepMs)).toHaveLength(1);
-  }
+  },
+);
+
+test('a command stops when the number of its full point is free only because that point has expired', async () => {
+  const target = new PointTarget();
+  const [stalled, running] = [await target.start(), await target.start({ keepMs })];
+  for (const _ of [1, 2, 3]) await target.addPoint(running, 2 * keepMs);
+  expect(target.names(/01\.manifest/)).toEqual([]);
+  await expect(target.addPoint(stalled)).rejects.toThrow(AnotherPointWriterError);
 });
 
 test('a command that dies at any request of a point and its expiry leaves whole points, and the next one clears up', async () => {
@@ -103,8 +112,9 @@ test('a command that dies at any request of a point and its expiry leaves whole 
   }
 });
 
-test('after any object is lost or changed, no restore gives wrong data, and --verify ends the chain', async () => {
-  for (const seed of seeds) {
+test.each(seeds)(
+  'after any object is lost or changed, no restore gives wrong data, and --verify ends the chain: seed %i',
+  async (seed) => {
     const target = new PointTarget(seed);
     const { random } = target;
     const command = await target.start();
@@ -112,7 +122,9 @@ test('after any object is lost or changed, no restore gives wrong data, and --ve
       changeCluster(target);
       await target.addPoint(command, random.pick([minuteMs, 2 * dayMs]));
     }
-    const name = random.pick(target.names(/./));
+    // Without --keep, the data of an abandoned attempt stays, and no point needs it.
+    const ids = (await target.verify()).chains.flatMap(({ whole }) => whole.map(({ id }) => id));
+    const name = random.pick(target.names(new RegExp(['manifest', ...ids].join('|'))));
     const isLost = random.chance(0.5);
     if (isLost) target.objects.delete(name);
     else target.changeByte(name);
@@ -123,7 +135,18 @@ test('after any object is lost or changed, no restore gives wrong data, and --ve
       expect(damage).toEqual([`${name} ${isLost ? 'is missing' : 'has changed'}.`]);
     await target.addPoint(command);
     expect((await target.restore()).content).toEqual(target.content);
-  }
+  },
+);
+
+test('--verify ends a chain whose only manifest has changed', async () => {
+  const target = new PointTarget();
+  const command = await target.start();
+  target.write('a', target.random.hex(5_000));
+  for (const _ of [1, 2]) await target.addPoint(command, 8 * dayMs);
+  target.changeByte(target.names(/manifest/).at(-1)!);
+  await target.verify();
+  await target.addPoint(command);
+  expect((await target.restore()).content).toEqual(target.content);
 });
 
 test('--verify finds each line that a restore cannot read, wherever objects and frames end', async () => {

@@ -189,7 +189,10 @@ async function noteDamage(store: ObjectStore, chains: readonly ChainVerification
       const next = chain.first + whole.length;
       const from = next > chain.last ? undefined : next;
       const { message } = damage.find(({ number }) => number === from) ?? damage[0]!;
-      await noteChainDamage(store, chain.first, { from, reason: message }, {});
+      // An unreadable manifest after the last readable one may begin the chain that a command extends.
+      const mayBeginChain = from !== undefined && whole.at(-1)?.at === chain.lastAtMs;
+      for (const first of mayBeginChain ? [chain.first, from] : [chain.first])
+        await noteChainDamage(store, first, { from, reason: message }, {});
     }
     return undefined;
   } catch (error) {
