@@ -133,11 +133,14 @@ export class LiveDocumentStorage {
     return database().read(id).kind !== 'found';
   }
 
-  /** Whether the stored document has every edit of the live document. */
+  /** Whether the stored document has every edit of the live document, which must be up to date. */
   async hasAll(): Promise<boolean> {
     const { database, id } = this.#context;
     const found = database().read(id, { conflicts: true });
     if (found.kind !== 'found' || (found.document.conflicts ?? []).length > 0) return false;
+    // A text that was written over HTTP has no stored edits, but the node that loaded it has named those that stand for it.
+    const { state } = this.loadedRevisions;
+    if (state !== undefined && yjsSnapshotHasAllEditsOf(state, snapshot(this.#text.doc))) return true;
     const input = { body: found.document.body, liveState: encodeStateAsUpdate(this.#text.doc) };
     const weight = (input.body.length + input.liveState.length) * textMergeWeightPerByte;
     return scheduleMergeJob({ tenant: this.#tenant, name: 'bodyIncludesLiveEdits', read: () => ({ input, weight }) });

@@ -460,6 +460,8 @@ export class LiveDocument {
       if (this.#stored.isUpToDate) {
         const edits = this.#edits;
         const isStored = await this.#stored.hasAll();
+        // Reading must make no revision, because that revision would outlive a concurrent purge.
+        if (isStored) this.#storedEdits = this.#versionEdits = edits;
         this.#isLoaded = true;
         if (!this.doc.isDestroyed && (!isStored || this.#edits > edits)) this.#saveScheduler.changed();
       } else await this.#loadStored();
@@ -512,6 +514,7 @@ export class LiveDocument {
   }
 
   #onStoredLoaded(isSame: boolean): void {
+    if (isSame && !this.#isLoaded) this.#versionEdits = this.#edits;
     this.#isLoaded = true;
     if (isSame) this.#storedEdits = this.#edits;
     // A live document that nobody has edited is not stored, whatever its form.

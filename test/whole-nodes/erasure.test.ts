@@ -158,3 +158,30 @@ it('leaves nothing of the sides of a conflict, or of the versions of a live text
   };
   return expectToHold({ seed: seeds.threeNodes, steps: [] }, { prelude });
 });
+
+it('does not bring a purged text back from a node where it was only open', () => {
+  const prelude = async (world: World) => {
+    const { cluster, network, time } = world;
+    await world.insist('admin', 'PUT /pages?strategy=multi-leader');
+    const { rev } = (await world.insist('admin', 'PUT /pages/page', { text: 'secret' })).json;
+    const open = async (at: number) => {
+      await time.wait(500);
+      const place = { world, database: { name: 'pages' }, host: cluster.members[at]! };
+      return openEditor(place, 'admin', new SeededRandom(at));
+    };
+    // The last node gets the text from its peer, and hears of the purge only after its reader has left.
+    await open(1);
+    const reader = await open(2);
+    await time.wait(500);
+    expect(String(reader.text)).toBe('secret');
+    const heal = network.cut((...ends) => ends.includes('n3.test') && !ends.includes('admin'));
+    await world.insist('admin', 'POST /pages/_purge', { page: [rev] });
+    await time.wait(25_000);
+    reader.leave();
+    await time.wait(6_000);
+    heal();
+    await Operator.of(world).untilCalm();
+    for (const host of cluster.members) expect((await world.ask('admin', host, 'GET /pages/page')).status).toBe(404);
+  };
+  return expectToHold({ seed: seeds.threeNodes, steps: [] }, { prelude });
+});
