@@ -31,6 +31,8 @@ const pauseMs = { waiting: 250, waitingLong: 5_000, failing: 1_000, steady: 60_0
 const quickRunsMax = 40;
 /** The first uploads into a new cluster wait so long for its record. */
 const firstUploadWaitMs = 2_000;
+/** Another command, or the claim of the leader, may change the record at the same moment. */
+const recordAttemptsMax = 10;
 const takeOverAdvice = '`tercet attachments take-over`';
 
 export interface BucketMonitorContext {
@@ -183,10 +185,16 @@ export class BucketMonitor {
   }
 
   async setAcceptsUploads(acceptsUploads: boolean): Promise<void> {
-    await this.#readRecord();
-    if (this.#record === undefined)
-      throw failure('precondition_failed', this.describe().problem ?? 'The cluster has no bucket.');
-    await this.#writeRecord({ ...this.#record, acceptsUploads });
+    for (let attempt = 1; ; attempt += 1) {
+      await this.#readRecord();
+      if (this.#record === undefined)
+        throw failure('precondition_failed', this.describe().problem ?? 'The cluster has no bucket.');
+      try {
+        return await this.#writeRecord({ ...this.#record, acceptsUploads });
+      } catch (error) {
+        if (!(error instanceof TercetError) || error.code !== 'conflict' || attempt === recordAttemptsMax) throw error;
+      }
+    }
   }
 
   async takeOver(): Promise<void> {

@@ -74,7 +74,14 @@ export async function runAttachmentsCommand([name, ...argv]: readonly string[]):
   if (name === undefined) throw new OptionsError(`Name one of ${Object.keys(actions).join(', ')}; see --help.`);
   if (!Object.hasOwn(actions, name)) throw unknownCliNameError('action', `"${name}"`, Object.keys(actions));
   const { flags, run } = actions[name as keyof typeof actions];
-  return runCliCommandAgainstNode(argv, { flags, help, operands: [] }, run);
+  return runCliCommandAgainstNode(argv, { flags, help, operands: [] }, (command) =>
+    run(command).catch(throwWithAdvice),
+  );
+}
+
+function throwWithAdvice(error: unknown): never {
+  if (!(error instanceof AttachmentCommandBlocker && error.isTransient)) throw error;
+  throw new AttachmentCommandBlocker(`${error.message} ${runAgain}`, error);
 }
 
 async function move(command: CliCommandContext): Promise<number> {
@@ -140,8 +147,7 @@ async function sweep({ node, progress, values }: CliCommandContext): Promise<num
   }).catch((error: unknown) => {
     if (!(error instanceof AttachmentCommandBlocker || error instanceof ObjectStoreError)) throw error;
     const isTransient = 'kind' in error ? error.kind === 'unavailable' : error.isTransient;
-    const message = `Nothing was deleted. ${error.message}${isTransient ? ` ${runAgain}` : ''}`;
-    throw new AttachmentCommandBlocker(message, { isTransient });
+    throw new AttachmentCommandBlocker(`Nothing was deleted. ${error.message}`, { isTransient });
   });
   if (!values.has('dry-run')) for (const target of forgotten) await forgetBackupTarget(node, target);
   const lines = [

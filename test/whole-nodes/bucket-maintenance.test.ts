@@ -277,3 +277,25 @@ it('moves and sweeps meet a restart, a cut, a switch and points', () =>
         'capture:1+0 keep-points:1+0 sweep-bucket:1+2000 cut:1+300 move-attachments:2+500 sweep-bucket:2+20000',
     ),
   ));
+
+it('moves that begin together all succeed', () =>
+  expectToHoldOn(
+    threeNodes,
+    async (world) => {
+      const hosts = [...world.cluster.members, ...world.cluster.members];
+      for (const { code, said } of await Promise.all(hosts.map((host) => tercet(world, 'move', host))))
+        expect(code, said).toBe(0);
+    },
+    withBucket,
+  ));
+
+it('a move says to run it again when the bucket is down at its start', () =>
+  expectToHoldOn(
+    [undefined],
+    async (world) => {
+      world.bucket.faults.add({ kind: 'down' });
+      expect((await tercet(world, 'move')).said).toContain('Run the command again');
+      world.bucket.faults.clear();
+    },
+    withBucket,
+  ));
