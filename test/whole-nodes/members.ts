@@ -11,7 +11,7 @@ import { type Answer, isOk, type World } from './world.ts';
 export async function startNewNode(world: World, random: SeededRandom): Promise<Host> {
   const { cluster } = world;
   const host = cluster.newHost(random.pick(cluster.members).region);
-  await world.eventually('the cluster recovers', () =>
+  await world.despiteFaults(() =>
     cluster.start(host, { join: random.pick(cluster.members).url }).then(
       () => undefined,
       (error: unknown) => (error instanceof OptionsError ? error.message : Promise.reject(error)),
@@ -34,15 +34,15 @@ export async function changeMembers(
   words: readonly string[],
   isDone: (kinds: ReadonlyMap<string, string>) => boolean,
 ): Promise<void> {
-  await world.eventually('the cluster recovers', async () => {
-    const { code } = await Operator.of(world).run(
+  await world.despiteFaults(async () => {
+    const { code, said } = await Operator.of(world).run(
       runClusterMembershipCommand,
       random.pick(world.cluster.members),
       ...words,
     );
     return code === 0 || isDone(await kindsOfMembers(world))
       ? undefined
-      : `tercet node ${words.join(' ')} keeps failing`;
+      : `tercet node ${words.join(' ')} fails: ${said}`;
   });
 }
 

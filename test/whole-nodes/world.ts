@@ -13,6 +13,7 @@ import { BrokenPromise, type Excuse, type Law } from './model/broken-promise.ts'
 import { Card } from './model/card.ts';
 import { Contact } from './model/contact.ts';
 import { Documents, type Revision } from './model/documents.ts';
+import { checkRefusal } from './model/refusals.ts';
 import { Rights } from './model/rights.ts';
 
 /** Anna creates the shared databases. Cleo is a guest in them, who comes and goes. Eve never has a right. */
@@ -230,13 +231,13 @@ export class World {
     }
   }
 
-  /** Like {@link eventually}, for an attempt that must succeed at once in an undisturbed cluster. */
+  /** Like {@link eventually}, for a command. Its complaint is its standard error, which a fault must explain. */
   despiteFaults(attempt: () => Promise<string | undefined>): Promise<void> {
     return this.eventually('the cluster recovers', async () => {
       const beganAtMs = this.time.monotonic();
       const complaint = await attempt();
-      if (complaint === undefined || this.contact.wasDisturbed(beganAtMs)) return complaint;
-      throw new BrokenPromise('the cluster recovers', `No fault explains this: ${complaint}`);
+      if (complaint !== undefined) checkRefusal(this.contact, complaint, beganAtMs);
+      return complaint;
     });
   }
 

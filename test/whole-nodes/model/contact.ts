@@ -8,9 +8,11 @@ export const copyMsMax = 3_000;
 /** After a disturbance, nodes dial again, elect leaders and catch up. */
 const catchUpMsMax = 15_000;
 
+/** A `change` of members, disks or databases may leave a replica without old writes, until it has bootstrapped. */
+export type DisturbanceKind = 'fault' | 'change';
+
 interface Disturbance {
-  /** A `change` of members, disks or databases may leave a replica without old writes, until it has bootstrapped. */
-  readonly kind: 'fault' | 'change';
+  readonly kind: DisturbanceKind;
   readonly fromMs: number;
   toMs: number;
 }
@@ -24,7 +26,7 @@ export class Contact {
     this.#nowMs = nowMs;
   }
 
-  async disturb<Result>(kind: Disturbance['kind'], work: () => Promise<Result>): Promise<Result> {
+  async disturb<Result>(kind: DisturbanceKind, work: () => Promise<Result>): Promise<Result> {
     const disturbance = { kind, fromMs: this.#nowMs(), toMs: Infinity };
     this.#disturbances.push(disturbance);
     const result = await work();
@@ -43,6 +45,11 @@ export class Contact {
     return this.#disturbances.some(({ fromMs, toMs }) => fromMs <= untilMs && toMs > sinceMs);
   }
 
+  /** The kind of each disturbance that has had an effect since that moment. */
+  kindsSince(sinceMs: number): DisturbanceKind[] {
+    return this.#disturbances.filter(({ toMs }) => toMs > sinceMs).map(({ kind }) => kind);
+  }
+
   /** The writes that were acknowledged before this moment have reached all replicas. */
   get copiedUntilMs(): number {
     let untilMs = this.#nowMs() - copyMsMax;
@@ -52,7 +59,6 @@ export class Contact {
 
   /** Every node shows the writes that were acknowledged before this moment. */
   get shownUntilMs(): number {
-    const mayBootstrap = this.#disturbances.some(({ kind, toMs }) => kind === 'change' && toMs > this.#nowMs());
-    return mayBootstrap ? 0 : this.copiedUntilMs;
+    return this.kindsSince(this.#nowMs()).includes('change') ? 0 : this.copiedUntilMs;
   }
 }

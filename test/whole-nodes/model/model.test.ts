@@ -3,6 +3,7 @@ import type { Excuse } from './broken-promise.ts';
 import { Card, type CardChange } from './card.ts';
 import { Contact } from './contact.ts';
 import { Documents, mayContain, type Replication, type Write } from './documents.ts';
+import { checkRefusal } from './refusals.ts';
 import { Rights } from './rights.ts';
 import { judgeTask, type Turn } from './task.ts';
 
@@ -233,6 +234,21 @@ describe('the model of contact', () => {
     expect([contact.copiedUntilMs, contact.wasDisturbed(54_000)]).toEqual([7_000, true]);
     contact.noteCalm(51_000);
     expect([contact.copiedUntilMs, contact.wasDisturbed(54_000)]).toEqual([52_000, false]);
+  });
+});
+
+describe('the failure of a command', () => {
+  it('needs a disturbance that explains its words', async () => {
+    const { contact } = modelOf();
+    const check = (said: string) => () => checkRefusal(contact, said, 0);
+    const unexplained = breaks('the cluster recovers');
+    expect(check('n1 answers 503')).toThrow(unexplained);
+    await contact.disturb('change', async () => {});
+    check('n1 answers 503')();
+    expect(check('Cannot reach a node')).toThrow(unexplained);
+    await contact.disturb('fault', async () => {});
+    check('Cannot reach a node')();
+    expect(check('n1 answers 409: Document update conflict.')).toThrow(unexplained);
   });
 });
 
