@@ -93,7 +93,7 @@ it.each(Object.entries(events))('all nodes are ready and well after %s, although
     await writeEverywhere(world, 'before');
     await Operator.of(world).untilCalm();
     loseMessages();
-    await event(world, members.at(-1)!);
+    await world.contact.disturb('fault', () => event(world, members.at(-1)!));
     for (const host of members)
       await world.eventually('the cluster recovers', async () => {
         const answer = await world.ask('admin', host, 'GET /readyz');

@@ -68,8 +68,7 @@ async function runHeld(time: HeldTime, plan: Plan, { hasBucket, onLine, prelude 
 async function play(world: World, plan: Plan, met: Set<string>, prelude: RunOptions['prelude']): Promise<void> {
   const hasFields = plan.steps.some(({ kind }) => steps.get(kind)!.needsFields);
   await setUp(world, layoutOf(plan.seed, hasFields));
-  // A prelude may stop nodes and cut links without telling the model.
-  if (prelude) await world.contact.disturb('fault', () => prelude(world));
+  if (prelude) await playPrelude(world, prelude);
   const going = new Map<Promise<void>, string>();
   for (const [place, { delayMs, kind, seed }] of plan.steps.entries()) {
     await world.time.wait(delayMs);
@@ -95,6 +94,19 @@ async function play(world: World, plan: Plan, met: Set<string>, prelude: RunOpti
     database.card.judge(leaves);
   }
   for (const check of world.endings.check) await check();
+}
+
+/** A prelude stops nodes and cuts links by hand, so the machines report those faults. A node that it leaves stopped is no member. */
+async function playPrelude(world: World, prelude: NonNullable<RunOptions['prelude']>): Promise<void> {
+  const ends: (() => void)[] = [];
+  world.network.onOutage = () => {
+    const end = world.contact.begin('fault');
+    ends.push(end);
+    return end;
+  };
+  await prelude(world);
+  world.network.onOutage = undefined;
+  for (const end of ends) end();
 }
 
 async function close(world: World): Promise<void> {

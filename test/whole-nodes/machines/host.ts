@@ -48,6 +48,7 @@ export class Host {
   #identity: string;
   #disk: Disk;
   #indexLosses = 0;
+  #endOutage: (() => void) | undefined;
   #process: Process | undefined;
   #serving: { readonly node: TercetNode; readonly ended: AbortSignal } | undefined;
 
@@ -106,6 +107,7 @@ export class Host {
     this.#process = { node, ending };
     try {
       this.#serving = { node: await node, ended };
+      this.#endOutage?.();
     } catch (error) {
       await disk.release();
       throw error;
@@ -114,6 +116,7 @@ export class Host {
 
   /** As by SIGTERM. */
   async stop(): Promise<void> {
+    this.#endOutage = this.#surroundings.network.onOutage?.();
     await (await this.#process!.node).close();
     this.#endProcess();
     await this.#disk.release();
@@ -121,6 +124,7 @@ export class Host {
 
   /** The disk keeps only what it had confirmed. */
   async kill(): Promise<void> {
+    this.#endOutage = this.#surroundings.network.onOutage?.();
     this.kills += 1;
     this.#indexLosses += 1;
     const copy = this.#emptyDisk();

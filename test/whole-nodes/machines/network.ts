@@ -17,6 +17,8 @@ type Damage = (bytes: Buffer, from: string, to: string) => readonly Buffer[];
 export class Network {
   /** By host name: its packets take up to so much longer. */
   readonly extraDelayMs = new Map<string, number>();
+  /** Called when a link is cut or a node ends. The returned function is called when that link or node is back. */
+  onOutage: (() => () => void) | undefined;
   readonly #clock: Clock;
   readonly #random: SeededRandom;
   readonly #ports = new Map<string, (socket: Socket) => void>();
@@ -34,7 +36,9 @@ export class Network {
   /** Stops the packets for which `isCut` holds. @returns a function that heals the cut */
   cut(isCut: (from: string, to: string) => boolean): () => void {
     this.#cuts.add(isCut);
+    const endOutage = this.onOutage?.();
     return () => {
+      endOutage?.();
       this.#cuts.delete(isCut);
       for (const deliver of this.#held.splice(0)) deliver();
     };

@@ -26,11 +26,19 @@ export class Contact {
     this.#nowMs = nowMs;
   }
 
-  async disturb<Result>(kind: DisturbanceKind, work: () => Promise<Result>): Promise<Result> {
+  /** @returns a function that ends the disturbance, unless it has ended */
+  begin(kind: DisturbanceKind): () => void {
     const disturbance = { kind, fromMs: this.#nowMs(), toMs: Infinity };
     this.#disturbances.push(disturbance);
+    return () => {
+      disturbance.toMs = Math.min(disturbance.toMs, this.#nowMs() + catchUpMsMax);
+    };
+  }
+
+  async disturb<Result>(kind: DisturbanceKind, work: () => Promise<Result>): Promise<Result> {
+    const end = this.begin(kind);
     const result = await work();
-    disturbance.toMs = this.#nowMs() + catchUpMsMax;
+    end();
     return result;
   }
 
