@@ -14,6 +14,7 @@ export interface Backup {
   readonly file: string;
   /** The backup has all writes that were acknowledged before this moment. */
   readonly beganAtMs: number;
+  readonly endedAtMs: number;
 }
 
 const backupsOf = (world: World) => world.keep('backups', () => ({ tried: 0, whole: [] as Backup[] }));
@@ -55,8 +56,9 @@ export async function takeBackup(world: World, random: SeededRandom): Promise<Ba
   const { code } = await Operator.of(world).run(runBackupCommand, random.pick(world.cluster.members), taken.file);
   if (code === 0 || code === incompleteBackupExitCode) checkDatabases(world, taken.file);
   if (code !== 0) return undefined;
-  backups.whole.push(taken);
-  return taken;
+  const backup = { ...taken, endedAtMs: world.time.monotonic() };
+  backups.whole.push(backup);
+  return backup;
 }
 
 /** An earlier backup, or else a new one. */

@@ -60,8 +60,17 @@ export class Contact {
 
   /** The writes that were acknowledged before this moment have reached all replicas. */
   get copiedUntilMs(): number {
+    return this.#spreadUntilMs(this.#disturbances);
+  }
+
+  /** All nodes know the settings that were confirmed before this moment. Unlike documents, settings wait for no bootstrap. */
+  get settingsKnownUntilMs(): number {
+    return this.#spreadUntilMs(this.#disturbances.filter(({ kind }) => kind === 'fault'));
+  }
+
+  #spreadUntilMs(disturbances: readonly Disturbance[]): number {
     let untilMs = this.#nowMs() - copyMsMax;
-    for (const { fromMs, toMs } of this.#disturbances.toReversed()) if (toMs > untilMs) untilMs = fromMs - copyMsMax;
+    for (const { fromMs, toMs } of disturbances.toReversed()) if (toMs > untilMs) untilMs = fromMs - copyMsMax;
     return Math.max(untilMs, this.#calmAtMs);
   }
 

@@ -18,6 +18,7 @@
 
 import { BrokenPromise, type Excuse } from './broken-promise.ts';
 import { type Contact, copyMsMax } from './contact.ts';
+import { SettingsHistory } from './settings.ts';
 
 export interface Revision {
   readonly _id: string;
@@ -36,6 +37,8 @@ export interface Write {
   readonly seen: ReadonlySet<string>;
   /** The writer's replica had all writes that were acknowledged before this moment. */
   readonly knownUntilMs: number;
+  /** The write has met no settings that were replaced before this moment. */
+  readonly settingsSinceMs: number;
   /** `open`: the write may happen or not. */
   outcome: 'open' | 'acknowledged' | 'refused';
   readonly beganAtMs: number;
@@ -69,6 +72,11 @@ export interface Ledger {
 export const clocksDifferMsMax = 1_000;
 const tombstoneHorizonMs = 30 * 86_400_000;
 
+const trustsOneDisk = ({ ack, strategy }: Replication) => strategy === 'multi-leader' || ack === 'async';
+const discards = ({ resolver }: Replication) => resolver === 'last-write-wins';
+const merges = ({ resolver }: Replication) => resolver === 'merge' || resolver === 'text';
+const resolves = (replication: Replication) => discards(replication) || merges(replication);
+
 export function tokensOf({ _attachments = {}, text = '', ...fields }: Revision): string[] {
   const words = [...Object.keys(fields), ...Object.keys(_attachments), ...String(text).split(' ')];
   return words.filter((word) => /^t\d+$/.test(word));
@@ -80,8 +88,8 @@ export function mayContain(revision: Revision, { id, kind, token }: Write): bool
 }
 
 export class Documents {
-  /** All settings that the database has had, or may have got by a switch. */
-  readonly replications: Replication[];
+  readonly settings: SettingsHistory;
+  readonly hasFields: boolean;
   /** The events that may have brought a purged revision back. */
   readonly oldRevisionsComeFrom = new Set<'restore' | 'set-back'>();
   readonly #name: string;
@@ -94,21 +102,13 @@ export class Documents {
 
   constructor(name: string, replication: Replication, ledger: Ledger) {
     this.#name = name;
-    this.replications = [replication];
+    this.settings = new SettingsHistory(replication, ledger.nowMs);
+    this.hasFields = replication.fields !== undefined;
     this.#ledger = ledger;
   }
 
-  /** Whether a write may have been acknowledged while only one disk had it. */
-  get trustsOneDisk(): boolean {
-    return this.replications.some(({ ack, strategy }) => strategy === 'multi-leader' || ack === 'async');
-  }
-
-  get hasFields(): boolean {
-    return this.replications[0]!.fields !== undefined;
-  }
-
   get isLinearizable(): boolean {
-    return this.replications.every(({ ack, strategy }) => strategy === 'single-leader' && ack !== 'async');
+    return this.settings.between(0).every(({ ack, strategy }) => strategy === 'single-leader' && ack !== 'async');
   }
 
   /** A read at a node shows the writes that were acknowledged before this moment. */
@@ -127,6 +127,7 @@ export class Documents {
       read,
       seen,
       knownUntilMs,
+      settingsSinceMs: this.#ledger.contact.settingsKnownUntilMs,
       outcome: 'open',
       beganAtMs: this.#ledger.nowMs(),
       endedAtMs: Infinity,
@@ -155,7 +156,7 @@ export class Documents {
 
   /** A disk is gone, which may have had the only copy of the chosen writes. */
   loseDisk(excuse: Excuse, isChosen: (write: Write) => boolean): void {
-    if (this.trustsOneDisk) this.mayLose(excuse, isChosen)();
+    this.mayLose(excuse, (write) => isChosen(write) && this.#settingsOf(write).some(trustsOneDisk))();
     // A write without an answer may have been on one disk only, in every strategy.
     for (const write of this.#writes.values()) if (isChosen(write)) this.#shownInBatches.delete(write.token);
   }
@@ -252,19 +253,25 @@ export class Documents {
   /** Whether the settings let a write discard a concurrent one. */
   mayOverrule(rival: Write, write: Write): boolean {
     const mayBeLater = (rival.madeByMs ?? rival.endedAtMs) + clocksDifferMsMax >= write.beganAtMs;
-    if (mayBeLater && this.#hasResolver('last-write-wins')) return true;
+    if (mayBeLater && this.#settingsOfConflict(write, rival).some(discards)) return true;
     // With `fields`, a late write is merged.
     return this.#mayBeLate(write) && !this.hasFields;
   }
 
   /** Whether a leader may have failed with the only copy of this write, which it hands over when it returns. */
-  #mayBeLate({ beganAtMs, endedAtMs }: Write): boolean {
-    const isAsync = this.replications.some(({ ack }) => ack === 'async');
-    return isAsync && this.#ledger.contact.wasDisturbed(beganAtMs, endedAtMs + copyMsMax);
+  #mayBeLate(write: Write): boolean {
+    const isAsync = this.#settingsOf(write).some(({ ack }) => ack === 'async');
+    return isAsync && this.#ledger.contact.wasDisturbed(write.beganAtMs, write.endedAtMs + copyMsMax);
   }
 
-  #hasResolver(...resolvers: readonly string[]): boolean {
-    return this.replications.some(({ resolver }) => resolvers.includes(resolver));
+  /** The settings under which a node may have acknowledged the write. */
+  #settingsOf({ endedAtMs, settingsSinceMs }: Write): Replication[] {
+    return this.settings.between(settingsSinceMs, endedAtMs);
+  }
+
+  /** A conflict begins with its second write, and may stay open for any later rule. */
+  #settingsOfConflict(one: Write, other: Write): Replication[] {
+    return this.settings.between(Math.max(one.settingsSinceMs, other.settingsSinceMs));
   }
 
   #judgeDeletion(deletion: Write, others: readonly Write[], live: readonly Revision[]): void {
@@ -282,17 +289,19 @@ export class Documents {
   /** Explains a live leaf whose edits a deletion saw. */
   #originOf(leaf: Revision, deletion: Write, others: readonly Write[]): 'other side' | 'concurrent merge' | 'returned' {
     const wasReplaced = pastOf(deletion, others).some(({ read }) => read._rev === leaf._rev);
-    if (wasReplaced || !this.#hasResolver('merge', 'text', 'last-write-wins')) return 'returned';
+    if (wasReplaced) return 'returned';
     const edits = others.filter(({ token }) => tokensOf(leaf).includes(token));
-    const conflicting = edits.flatMap((edit) =>
-      others.flatMap((rival) => (areConcurrent(edit, rival, others) ? [edit, rival] : [])),
+    const conflicts = edits.flatMap((edit) =>
+      others.filter((rival) => areConcurrent(edit, rival, others)).map((rival) => [edit, rival] as const),
     );
-    if (conflicting.length === 0) return 'returned';
+    const settings = conflicts.flatMap((conflict) => this.#settingsOfConflict(...conflict));
+    if (!settings.some(resolves)) return 'returned';
     // The sides of a merged document have the same tokens, and differ in a field that several people change.
     const differs = ['a', 'b', 'n'].some((field) => leaf[field] !== deletion.read[field]);
-    if (differs && this.#hasResolver('merge', 'text') && !deletion.endsAllSides) return 'other side';
+    if (differs && settings.some(merges) && !deletion.endsAllSides) return 'other side';
     // A switch may bring a rule that merges old conflicts.
-    const isRecent = this.replications.length > 1 || conflicting.some((write) => !mustKnow(deletion, write));
+    const isRuleNew = this.settings.newSince(deletion.knownUntilMs).some(resolves);
+    const isRecent = isRuleNew || conflicts.flat().some((write) => !mustKnow(deletion, write));
     return isRecent ? 'concurrent merge' : 'returned';
   }
 

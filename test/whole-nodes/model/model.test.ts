@@ -106,6 +106,26 @@ describe('the excuse of a lost edit', () => {
     expect(() => documents.judge([leaf('t2')])).toThrow(loss);
   });
 
+  it.each([lastWins, async])('is no setting that was replaced before the edit, or refused: %j', async (replication) => {
+    const { conflict, documents, state } = modelOf(replication);
+    documents.settings.change({ strategy: 'leaderless', resolver: 'siblings' })('succeeded');
+    documents.settings.change(replication)('refused');
+    state.nowMs += 10_000;
+    await conflict();
+    documents.loseDisk('only the lost disk had it', () => true);
+    expect(() => documents.judge([leaf('t2')])).toThrow(loss);
+  });
+
+  it('may be a later rule for conflicts, but no later `async`', async () => {
+    const { conflict, documents, state } = modelOf();
+    await conflict();
+    state.nowMs += 1;
+    documents.settings.change(async)('succeeded');
+    expect(() => documents.judge([leaf('t2')])).toThrow(loss);
+    documents.settings.change(lastWins);
+    documents.judge([leaf('t2')]);
+  });
+
   it('is no rival that is missing too', async () => {
     const { conflict, documents } = modelOf(async);
     await conflict();

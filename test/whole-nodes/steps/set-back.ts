@@ -16,9 +16,12 @@ export const step: Step = {
       documents.oldRevisionsComeFrom.add('set-back');
       const excuse = 'the database was set back to a backup';
       const end = documents.mayLose(excuse, ({ endedAtMs }) => endedAtMs >= backup.beganAtMs);
+      const { settings } = documents;
+      const endChange = settings.change(...settings.between(backup.beganAtMs, backup.endedAtMs));
       await operator.insist(runRestoreCommand, random, backup.file, '--database', name, '--replace');
       // A node that is cut off takes writes into the old database until it hears of the new one.
       await operator.untilCalm();
+      endChange('succeeded');
       end();
     });
   },

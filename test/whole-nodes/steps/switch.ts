@@ -16,8 +16,12 @@ export const step: Step = {
     const flags = Object.entries(settings).flatMap(([key, value]) => ['--set', `${key}=${value}`]);
     const run = (...words: string[]) =>
       Operator.of(world).run(runSwitchStrategyCommand, random.pick(world.cluster.members), name, ...words);
-    documents.replications.push(replication);
+    const endChange = documents.settings.change(replication);
     const cancelled = random.chance(0.2) && world.time.wait(random.between(1, 500)).then(() => run('--cancel'));
-    await world.contact.disturb('change', () => Promise.all([run(strategy, ...flags), cancelled]));
+    const [{ code, said }] = await world.contact.disturb('change', () =>
+      Promise.all([run(strategy, ...flags), cancelled]),
+    );
+    if (code === 0) endChange('succeeded');
+    else if (/answers 412|is being switched to \S+ already|was taken back/.test(said)) endChange('refused');
   },
 };
