@@ -27,6 +27,12 @@ export interface Revision {
   readonly [field: string]: unknown;
 }
 
+/** As a read with `revs=true` gives it. */
+export interface LeafWithHistory extends Revision {
+  readonly _rev: string;
+  readonly _revisions: { readonly start: number; readonly ids: readonly string[] };
+}
+
 export interface Write {
   readonly token: string;
   readonly id: string;
@@ -87,6 +93,18 @@ export function mayContain(revision: Revision, { id, kind, token }: Write): bool
   return revision._id === id && (kind !== 'edit' || tokensOf(revision).includes(token));
 }
 
+/** The leaf's revision, and then its ancestors. */
+export function historyOf({ _revisions: { ids, start } }: LeafWithHistory): string[] {
+  return ids.map((digest, back) => `${start - back}-${digest}`);
+}
+
+/** A purge takes the edits in a leaf, and the deletions of its ancestors. */
+function isPurgedWith(leaves: readonly LeafWithHistory[], { id, kind, read, token }: Write): boolean {
+  const has = (leaf: LeafWithHistory) =>
+    kind === 'deletion' ? historyOf(leaf).includes(read._rev!, 1) : tokensOf(leaf).includes(token);
+  return leaves.some((leaf) => leaf._id === id && has(leaf));
+}
+
 export class Documents {
   readonly settings: SettingsHistory;
   readonly hasFields: boolean;
@@ -99,6 +117,8 @@ export class Documents {
   readonly #shownInBatches = new Set<string>();
   /** The losses that are going on. They also excuse writes that begin meanwhile. */
   readonly #losses = new Set<(write: Write) => void>();
+  /** The leaves of each purge that has no answer yet. Their documents are judged later. */
+  readonly #purging = new Set<readonly LeafWithHistory[]>();
 
   constructor(name: string, replication: Replication, ledger: Ledger) {
     this.#name = name;
@@ -152,6 +172,15 @@ export class Documents {
     this.#writes.forEach(excuseIfChosen);
     this.#losses.add(excuseIfChosen);
     return () => this.#losses.delete(excuseIfChosen);
+  }
+
+  /** @returns a function that takes the leaves which may be gone, according to the answer */
+  beginPurge(leaves: readonly LeafWithHistory[]): (purged: readonly LeafWithHistory[]) => void {
+    this.#purging.add(leaves);
+    return (purged) => {
+      this.#purging.delete(leaves);
+      this.mayLose('the document was purged', (write) => isPurgedWith(purged, write))();
+    };
   }
 
   /** A disk is gone, which may have had the only copy of the chosen writes. */
@@ -222,6 +251,7 @@ export class Documents {
     );
     for (const write of possible) {
       if (write.outcome !== 'acknowledged' || write.endedAtMs >= sinceMs || write.id !== (id ?? write.id)) continue;
+      if ([...this.#purging].flat().some(({ _id }) => _id === write.id)) continue;
       const others = possible.filter((other) => other.id === write.id);
       const live = leaves.filter(({ _id }) => _id === write.id);
       if (write.kind === 'deletion') this.#judgeDeletion(write, others, live);

@@ -204,6 +204,19 @@ describe('the excuse of an undone deletion', () => {
     expect(() => documents.judge([leaf('t1', 't2')])).toThrow(undone);
   });
 
+  it('is only a purge that has taken its branch', () => {
+    const { documents, write } = modelOf();
+    write('edit', 'acknowledged');
+    const deleted = { ...leaf('t1'), _rev: '1-a' };
+    documents.end(documents.begin('deletion', deleted), 'acknowledged');
+    const tombstoneOf = (parent: string) => ({ _id: 'one', _rev: '2-c', _revisions: { start: 2, ids: ['c', parent] } });
+    const [own, other] = [tombstoneOf('a'), tombstoneOf('b')];
+    documents.beginPurge([own, other])([other]);
+    expect(() => documents.judge([deleted])).toThrow(undone);
+    documents.beginPurge([own])([own]);
+    documents.judge([deleted]);
+  });
+
   it('is no conflict that was merged long ago, although its other side may stay', async () => {
     const { documents } = await deletedAfterConflict(60_000);
     expect(() => documents.judge([merge])).toThrow(undone);

@@ -7,35 +7,28 @@ import type { SeededRandom } from '../../../simulation/random.ts';
 import { ids } from '../edits.ts';
 import type { Host } from '../machines/host.ts';
 import { BrokenPromise } from '../model/broken-promise.ts';
-import { type Revision, tokensOf } from '../model/documents.ts';
+import { historyOf, type LeafWithHistory as Leaf } from '../model/documents.ts';
 import { agreedLeaves } from '../replicas.ts';
 import type { Step } from '../steps.ts';
 import { type Database, isOk, textOf, type World } from '../world.ts';
-
-interface Leaf extends Revision {
-  readonly _rev: string;
-  readonly _revisions: { readonly start: number; readonly ids: readonly string[] };
-}
 
 /** @returns the leaves that the node says it has purged */
 async function purge(world: World, { documents, name }: Database, host: Host, id: string): Promise<readonly Leaf[]> {
   const read = await world.ask('admin', host, `GET /${name}/${id}?open_revs=all&revs=true`);
   if (!isOk(read)) return [];
   const leaves: Leaf[] = read.json.map(({ ok }: { ok: Leaf }) => ok);
-  const tokens = leaves.flatMap(tokensOf);
-  const endExcuse = documents.mayLose(
-    'the document was purged',
-    (write) => write.id === id && (write.kind === 'deletion' || tokens.includes(write.token)),
-  );
+  const endPurge = documents.beginPurge(leaves);
   const answer = await world.ask('admin', host, `POST /${name}/_purge`, { [id]: leaves.map(({ _rev }) => _rev) });
-  endExcuse();
   world.say(`purge ${name}/${id} at ${host.name}: ${textOf(answer)}`);
-  return isOk(answer) ? leaves.filter(({ _rev }) => answer.json.purged[id].includes(_rev)) : [];
+  const purged = isOk(answer) ? leaves.filter(({ _rev }) => answer.json.purged[id].includes(_rev)) : [];
+  const isUnknown = answer.status === 0 || answer.json.error === 'write_outcome_unknown';
+  endPurge(isUnknown ? leaves : purged);
+  return purged;
 }
 
 async function expectGone(world: World, database: Database, purged: readonly Leaf[]): Promise<void> {
-  for (const { _id, _rev, _revisions } of purged) {
-    const line = _revisions.ids.map((digest, back) => `${_revisions.start - back}-${digest}`);
+  for (const gone of purged) {
+    const [{ _id, _rev }, line] = [gone, historyOf(gone)];
     await world.eventually('purged revisions are gone', async () => {
       const back = (await agreedLeaves(world, database)).find((leaf) => leaf._id === _id && line.includes(leaf._rev!));
       if (back !== undefined) return `${database.name}/${_id} has ${back._rev}, although ${_rev} was purged`;
