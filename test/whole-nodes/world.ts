@@ -93,9 +93,10 @@ export class World {
       directory,
       network: this.network,
       random: random.fork('machines'),
-      onLog: (host, level, message, { err, ...fields }: { readonly err?: Error }) => {
+      onLog: (host, level, message, { err, ...fields }: { readonly err?: Error; readonly brought?: number }) => {
         const line = `${host} logs: ${message} ${JSON.stringify(fields)} ${(level === 'error' ? err?.stack : err) ?? ''}`;
         this.say(line);
+        if (message.endsWith('was handed back') && fields.brought) this.contact.handedBackAtMs = time.monotonic();
         if (level === 'error') this.fail(new BrokenPromise('nodes log no error', line));
         try {
           if (message === 'audit') this.#auditLog.see(fields as AuditLine);

@@ -18,6 +18,8 @@ interface Disturbance {
 }
 
 export class Contact {
+  /** When a former leader last logged that it has handed over writes which only it had. */
+  handedBackAtMs = -Infinity;
   readonly #nowMs: () => number;
   readonly #disturbances: Disturbance[] = [];
   #calmAtMs = 0;

@@ -274,7 +274,7 @@ export class Documents {
       !hasLiveSuccessor && winners.some((rival) => areConcurrent(edit, rival, others) && this.mayOverrule(rival, edit));
     const excuse = isOverruled ? 'a concurrent write won' : edit.excuse;
     if (excuse !== undefined) return this.#ledger.count(excuse);
-    if (this.#mayBeLate(edit) && this.#ledger.contact.wasDisturbed(sinceMs, sinceMs))
+    if (this.#mayBeLate(edit) && this.#ledger.contact.handedBackAtMs >= sinceMs)
       return this.#ledger.count('the former leader had not returned');
     const detail = `${this.#name}/${id} lacks ${token}, and has ${JSON.stringify(live)}`;
     throw new BrokenPromise('acknowledged writes stay', detail);

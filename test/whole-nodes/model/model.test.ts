@@ -146,9 +146,11 @@ describe('the excuse of a lost edit', () => {
     expect(() => documents.judge([leaf('t2')])).toThrow(loss);
   });
 
-  it('lets an `async` write be missing only while its leader may be away', async () => {
-    const { apart, documents, state, write } = modelOf(async);
+  it('lets an `async` write be missing only until a former leader hands it back', async () => {
+    const { apart, contact, documents, state, write } = modelOf(async);
     await apart(() => write('edit', 'acknowledged'));
+    expect(() => documents.judge([], state.nowMs + 1)).toThrow(loss);
+    contact.handedBackAtMs = state.nowMs + 2;
     documents.judge([], state.nowMs + 1);
     expect(() => documents.judge([])).toThrow(loss);
   });
