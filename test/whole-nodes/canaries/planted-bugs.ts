@@ -6,6 +6,7 @@ import { RestoreRequestSender } from '../../../src/backup/restore/request-sender
 import { BucketConnection } from '../../../src/bucket/bucket-connection.ts';
 import { BucketMonitor } from '../../../src/bucket/bucket-monitor.ts';
 import { PreviousWrites } from '../../../src/client/previous-writes.ts';
+import { StrategySwitchManager } from '../../../src/cluster/switching/switch-manager.ts';
 import { RecentDeletions } from '../../../src/database/admission/recent-deletions.ts';
 import { ConflictPolicyChooser } from '../../../src/database/conflicts/conflict-policy.ts';
 import { Database } from '../../../src/database/database.ts';
@@ -22,6 +23,7 @@ import { ReplicationScheduler } from '../../../src/replicator/scheduler.ts';
 import { ReplicationWriteFailureCollector } from '../../../src/replicator/write-result-collector.ts';
 import { AuditTrail } from '../../../src/runtime/audit-trail.ts';
 import { ReplacedValues } from '../../../src/store/replaced-values.ts';
+import { LevelDbDisk } from '../machines/disks.ts';
 import { type Law, laws } from '../model/broken-promise.ts';
 import { changingEdits, isCalledBy, type PlantedBug, replacing } from './plant.ts';
 
@@ -50,6 +52,7 @@ const plans = {
   slowBackup: '28 read-slowly:1+0',
   points: '28 keep-points:1+0',
   bucket: '28 sweep-bucket:1+0 share-bucket:1+0',
+  switch: '28 switch:1+0 switch:2+2500',
   outage: `28 ${edits} ${repeated('fail-bucket', 3, 2_500)}`,
 };
 
@@ -244,6 +247,15 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
       plan: plans.slowBackup,
       plant: replacing(ReplacedValues, 'keep', () => {}),
     },
+    {
+      name: 'backup-reads-live-store',
+      plan: plans.slowBackup,
+      plant: replacing(LevelDbDisk, 'open', async ({ real }) => {
+        const store = await real();
+        store.snapshot = () => ({ get: store.get.bind(store), scan: store.scan.bind(store), close: async () => {} });
+        return store;
+      }),
+    },
   ],
   'a backup names its gaps': [
     {
@@ -292,6 +304,13 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
       name: 'upload-ignores-owner',
       plan: plans.bucket,
       plant: replacing(BucketMonitor, 'mayUpload', async () => true),
+    },
+  ],
+  'a switch ends': [
+    {
+      name: 'nobody-leads-switch',
+      plan: plans.switch,
+      plant: replacing(StrategySwitchManager, 'start', () => {}),
     },
   ],
   'the cluster recovers': [

@@ -28,6 +28,7 @@ export const laws = [
   'points stay whole',
   'an overwrite goes back',
   'only its owner changes a bucket',
+  'a switch ends',
   'the cluster recovers',
   'no request gets 500',
   'nodes log no error',

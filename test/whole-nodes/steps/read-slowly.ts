@@ -9,8 +9,11 @@ import { type Revision, tokensOf } from '../model/documents.ts';
 import type { Step } from '../steps.ts';
 import type { Database, World } from '../world.ts';
 
-/** Together they are larger than the buffers between a node and its reader. */
-const noteIds = Array.from({ length: 8 }, (_, at) => `note-${at}`);
+/**
+ * Together they are larger than the buffers between a node and its reader. One scan shows one moment by itself. But a backup scans the
+ * ids before and after `_design/` apart, so its scan of the last two notes begins after the pause.
+ */
+const noteIds = Array.from({ length: 8 }, (_, at) => `${at < 6 ? 'Note' : 'note'}-${at}`);
 const noteBytes = 80_000;
 
 export const step: Step = {
