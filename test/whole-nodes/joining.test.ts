@@ -14,7 +14,7 @@ const seeds = { oneNode: 7, threeNodes: 6, aloneInRegion: 5179 };
 async function expectToRecover(seed: number, work: (world: World) => Promise<void>): Promise<void> {
   const prelude = async (world: World) => {
     await work(world);
-    await promoteLearners(world, new SeededRandom(seed));
+    await Operator.of(world).change(() => promoteLearners(world, new SeededRandom(seed)));
   };
   await expectToHold({ seed, steps: [] }, { prelude });
 }
@@ -38,9 +38,11 @@ async function insist(
   at: Host,
   ...words: string[]
 ): Promise<void> {
-  await world.eventually('the cluster recovers', async () =>
-    (await Operator.of(world).run(command, at, ...words)).code === 0 ? undefined : `${words} keeps failing`,
-  );
+  const operator = Operator.of(world);
+  await world.despiteFaults(async () => {
+    const { code, printed, said } = await operator.run(command, at, ...words);
+    return code === 0 ? undefined : said + printed;
+  });
 }
 
 it('adds nodes that have just started', () =>

@@ -77,8 +77,8 @@ export class Operator {
   async insist(command: Command, random: SeededRandom, ...words: readonly string[]): Promise<void> {
     const world = this.#world;
     await world.despiteFaults(async () => {
-      const { code, said } = await this.run(command, random.pick(world.cluster.members), ...words);
-      return code === 0 ? undefined : `tercet ${command.name} exits with ${code}: ${said}`;
+      const { code, printed, said } = await this.run(command, random.pick(world.cluster.members), ...words);
+      return code === 0 ? undefined : `tercet ${command.name} exits with ${code}: ${said}${printed}`;
     });
   }
 

@@ -232,7 +232,7 @@ export class World {
     }
   }
 
-  /** Like {@link eventually}, for a command. Its complaint is its standard error, which a fault must explain. */
+  /** Like {@link eventually}, for a command. Its complaint is its output, which a fault must explain. */
   despiteFaults(attempt: () => Promise<string | undefined>): Promise<void> {
     return this.eventually('the cluster recovers', async () => {
       const beganAtMs = this.time.monotonic();

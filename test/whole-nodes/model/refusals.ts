@@ -9,6 +9,8 @@ import type { Contact, DisturbanceKind } from './contact.ts';
 const refusalsByCause: Readonly<Record<DisturbanceKind, readonly RegExp[]>> = {
   fault: [
     /Cannot reach a node/,
+    /No node of Tercet answers|does not show its cluster/,
+    /^outcome +not_elected/m,
     /answers 412: After this change too few voters would be in touch/,
     /answers 412: \w+ does not answer/,
   ],
@@ -24,7 +26,7 @@ const refusalsOfAnyCause = [
   /The overwrite could not see/,
 ];
 
-/** @param said the standard error of a command that has failed @param sinceMs when that command began */
+/** @param said the output of a command that has failed @param sinceMs when that command began */
 export function checkRefusal(contact: Contact, said: string, sinceMs: number): void {
   const explains = (cause: DisturbanceKind) =>
     [...refusalsByCause[cause], ...refusalsOfAnyCause].some((words) => words.test(said));
