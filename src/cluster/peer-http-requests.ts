@@ -34,13 +34,15 @@ export interface PeerHttpRequestContext {
   readonly tlsOptions: TlsConnectOptionsSource;
 }
 
-/** Asks several times, because a busy node may answer the next time. If no process listens, all attempts fail at once. */
+/** Asks several times, because a busy node may answer the next time. Without a pause, all attempts fail at once if no process listens. */
 export async function retryUntilPeerResponds<Result>(
   request: () => Promise<Result | undefined>,
+  pause?: () => Promise<unknown>,
 ): Promise<Result | undefined> {
   for (let attempt = 1; ; attempt += 1) {
     const response = await request();
     if (response !== undefined || attempt === attemptsMax) return response;
+    await pause?.();
   }
 }
 

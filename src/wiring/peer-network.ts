@@ -30,6 +30,7 @@ import { type PeerWiretap, tapPeerHandlers, tapPeerTransport } from '../peers/wi
 import type { Logger } from '../runtime/logger.ts';
 import { peerProofToHeaders } from '../runtime/peer-proof-headers.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
+import { sleepOnClock } from '../runtime/sleep.ts';
 import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 
 /** Space for the method, path and headers of a forwarded request, which `headerBytesMax` limits to much less. */
@@ -66,6 +67,7 @@ type PeerNetworkContext = ClockRandomAndLogger &
   Pick<PeerNetwork, 'linkDamage'>;
 
 export const clusterStatusRequest: SignedPeerRequest = { method: 'GET', target: '/_cluster' };
+const joinRetryMs = 300;
 
 /** The transport dials nobody until it is started. */
 export async function openPeerNetwork(
@@ -120,15 +122,20 @@ async function openAddresses(
   { peerHeaders, ...requester }: Pick<PeerNetwork, 'peerHeaders'> & PeerHttpRequestContext,
 ): Promise<NodeAddressBook> {
   const { name, advertise, join, listen: address, peers } = settings;
+  // A node that has just started refuses a peer whose clock is behind, until that clock has passed the start.
+  const pause = identity.learned?.length ? undefined : () => sleepOnClock(requester.clock, joinRetryMs);
   const fetched =
     join === undefined
       ? undefined
-      : await retryUntilPeerResponds(() => fetchClusterNodeUrls(join, peerHeaders(clusterStatusRequest), requester));
+      : await retryUntilPeerResponds(
+          () => fetchClusterNodeUrls(join, peerHeaders(clusterStatusRequest), requester),
+          pause,
+        );
   if (fetched !== undefined && !settings.isInMemory) await saveLearnedPeerAddresses(settings, identity, fetched);
   const learned = fetched ?? identity.learned ?? [];
   if (join !== undefined && learned.length === 0) {
     throw new OptionsError(
-      `The node at ${join} (--join) does not show its cluster to this one: give both the same secret.`,
+      `The node at ${join} (--join) does not show its cluster to this one: give both the same secret, or try again if that node has just started.`,
     );
   }
   const isKnown = address.port !== 0 && !isWildcardHost(address.host);
