@@ -22,6 +22,7 @@ export class Operator {
   readonly #taken = new Set<Host>();
   #printed = '';
   #said = '';
+  #lastEnded = { atMs: -1, said: '' };
   #changing = Promise.resolve();
   readonly #faults = { begun: 0, ended: 0 };
 
@@ -64,7 +65,10 @@ export class Operator {
    */
   async run(command: Command, host: Host, ...words: readonly string[]) {
     const code = await command([...words, '--url', host.url, '--user', `${admin.name}:${admin.password}`]);
-    const [printed, said] = [this.#printed, this.#said];
+    const [atMs, printed] = [this.#world.time.monotonic(), this.#printed];
+    // A restore closes its file after it has complained, so a command that ends in the same moment may have taken those words.
+    const said = (this.#lastEnded.atMs === atMs ? this.#lastEnded.said : '') + this.#said;
+    this.#lastEnded = { atMs, said };
     this.#printed = this.#said = '';
     if (command !== runStatusCommand)
       this.#world.say(

@@ -10,11 +10,24 @@ export const step: Step = {
   needsBucket: true,
   async run(world, random) {
     const operator = Operator.of(world);
+    const run = (...flags: string[]) =>
+      operator.run(runAttachmentsCommand, random.pick(world.cluster.members), 'move', ...flags);
+    const movesBack = world.keep('moves back', () => ({ begun: 0, ended: 0 }));
+    const moveToBucket = async () => {
+      const { ended } = movesBack;
+      const { code, said } = await run();
+      const isCalledOff = movesBack.begun > ended && said.includes('has stopped uploads');
+      // The step that has called this move off ends with a move of its own.
+      return code === 0 || isCalledOff ? undefined : said;
+    };
     const move = async () => {
-      if (random.chance(0.7))
-        await operator.run(runAttachmentsCommand, random.pick(world.cluster.members), 'move', '--back');
+      if (random.chance(0.7)) {
+        movesBack.begun += 1;
+        await run('--back');
+        movesBack.ended += 1;
+      }
       await attach.run(world, random.fork('paused'));
-      await operator.insist(runAttachmentsCommand, random, 'move');
+      await world.despiteFaults(moveToBucket);
     };
     await attach.run(world, random.fork('before'));
     await Promise.all([move(), attach.run(world, random.fork('during'))]);
