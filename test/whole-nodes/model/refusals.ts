@@ -10,7 +10,7 @@ const refusalsByCause: Readonly<Record<DisturbanceKind, readonly RegExp[]>> = {
   fault: [
     /Cannot reach a node/,
     /No node of Tercet answers|does not show its cluster/,
-    /^outcome +not_elected/m,
+    /^outcome +(not_elected|leader_alive)/m,
     /answers 412: After this change too few voters would be in touch/,
     /answers 412: \w+ does not answer/,
   ],
