@@ -13,6 +13,7 @@ import { BrokenPromise, type Excuse, type Law } from './model/broken-promise.ts'
 import { Card } from './model/card.ts';
 import { Contact } from './model/contact.ts';
 import { Documents, type Revision } from './model/documents.ts';
+import { checkRefusal } from './model/refusals.ts';
 import { Rights } from './model/rights.ts';
 
 /** Anna creates the shared databases. Cleo is a guest in them, who comes and goes. Eve never has a right. */
@@ -92,9 +93,10 @@ export class World {
       directory,
       network: this.network,
       random: random.fork('machines'),
-      onLog: (host, level, message, { err, ...fields }: { readonly err?: Error }) => {
+      onLog: (host, level, message, { err, ...fields }: { readonly err?: Error; readonly brought?: number }) => {
         const line = `${host} logs: ${message} ${JSON.stringify(fields)} ${(level === 'error' ? err?.stack : err) ?? ''}`;
         this.say(line);
+        if (message.endsWith('was handed back') && fields.brought) this.contact.handedBackAtMs = time.monotonic();
         if (level === 'error') this.fail(new BrokenPromise('nodes log no error', line));
         try {
           if (message === 'audit') this.#auditLog.see(fields as AuditLine);
@@ -230,13 +232,13 @@ export class World {
     }
   }
 
-  /** Like {@link eventually}, for an attempt that must succeed at once in an undisturbed cluster. */
+  /** Like {@link eventually}, for a command. Its complaint is its output, which a fault must explain. */
   despiteFaults(attempt: () => Promise<string | undefined>): Promise<void> {
     return this.eventually('the cluster recovers', async () => {
       const beganAtMs = this.time.monotonic();
       const complaint = await attempt();
-      if (complaint === undefined || this.contact.wasDisturbed(beganAtMs)) return complaint;
-      throw new BrokenPromise('the cluster recovers', `No fault explains this: ${complaint}`);
+      if (complaint !== undefined) checkRefusal(this.contact, complaint, beganAtMs);
+      return complaint;
     });
   }
 

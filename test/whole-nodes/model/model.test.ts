@@ -3,6 +3,7 @@ import type { Excuse } from './broken-promise.ts';
 import { Card, type CardChange } from './card.ts';
 import { Contact } from './contact.ts';
 import { Documents, mayContain, type Replication, type Write } from './documents.ts';
+import { checkRefusal } from './refusals.ts';
 import { Rights } from './rights.ts';
 import { judgeTask, type Turn } from './task.ts';
 
@@ -105,6 +106,26 @@ describe('the excuse of a lost edit', () => {
     expect(() => documents.judge([leaf('t2')])).toThrow(loss);
   });
 
+  it.each([lastWins, async])('is no setting that was replaced before the edit, or refused: %j', async (replication) => {
+    const { conflict, documents, state } = modelOf(replication);
+    documents.settings.change({ strategy: 'leaderless', resolver: 'siblings' })('succeeded');
+    documents.settings.change(replication)('refused');
+    state.nowMs += 10_000;
+    await conflict();
+    documents.loseDisk('only the lost disk had it', () => true);
+    expect(() => documents.judge([leaf('t2')])).toThrow(loss);
+  });
+
+  it('may be a later rule for conflicts, but no later `async`', async () => {
+    const { conflict, documents, state } = modelOf();
+    await conflict();
+    state.nowMs += 1;
+    documents.settings.change(async)('succeeded');
+    expect(() => documents.judge([leaf('t2')])).toThrow(loss);
+    documents.settings.change(lastWins);
+    documents.judge([leaf('t2')]);
+  });
+
   it('is no rival that is missing too', async () => {
     const { conflict, documents } = modelOf(async);
     await conflict();
@@ -125,9 +146,11 @@ describe('the excuse of a lost edit', () => {
     expect(() => documents.judge([leaf('t2')])).toThrow(loss);
   });
 
-  it('lets an `async` write be missing only while its leader may be away', async () => {
-    const { apart, documents, state, write } = modelOf(async);
+  it('lets an `async` write be missing only until a former leader hands it back', async () => {
+    const { apart, contact, documents, state, write } = modelOf(async);
     await apart(() => write('edit', 'acknowledged'));
+    expect(() => documents.judge([], state.nowMs + 1)).toThrow(loss);
+    contact.handedBackAtMs = state.nowMs + 2;
     documents.judge([], state.nowMs + 1);
     expect(() => documents.judge([])).toThrow(loss);
   });
@@ -183,6 +206,19 @@ describe('the excuse of an undone deletion', () => {
     expect(() => documents.judge([leaf('t1', 't2')])).toThrow(undone);
   });
 
+  it('is only a purge that has taken its branch', () => {
+    const { documents, write } = modelOf();
+    write('edit', 'acknowledged');
+    const deleted = { ...leaf('t1'), _rev: '1-a' };
+    documents.end(documents.begin('deletion', deleted), 'acknowledged');
+    const tombstoneOf = (parent: string) => ({ _id: 'one', _rev: '2-c', _revisions: { start: 2, ids: ['c', parent] } });
+    const [own, other] = [tombstoneOf('a'), tombstoneOf('b')];
+    documents.beginPurge([own, other])([other]);
+    expect(() => documents.judge([deleted])).toThrow(undone);
+    documents.beginPurge([own])([own]);
+    documents.judge([deleted]);
+  });
+
   it('is no conflict that was merged long ago, although its other side may stay', async () => {
     const { documents } = await deletedAfterConflict(60_000);
     expect(() => documents.judge([merge])).toThrow(undone);
@@ -233,6 +269,21 @@ describe('the model of contact', () => {
     expect([contact.copiedUntilMs, contact.wasDisturbed(54_000)]).toEqual([7_000, true]);
     contact.noteCalm(51_000);
     expect([contact.copiedUntilMs, contact.wasDisturbed(54_000)]).toEqual([52_000, false]);
+  });
+});
+
+describe('the failure of a command', () => {
+  it('needs a disturbance that explains its words', async () => {
+    const { contact } = modelOf();
+    const check = (said: string) => () => checkRefusal(contact, said, 0);
+    const unexplained = breaks('the cluster recovers');
+    expect(check('n1 answers 503')).toThrow(unexplained);
+    await contact.disturb('change', async () => {});
+    check('n1 answers 503')();
+    expect(check('Cannot reach a node')).toThrow(unexplained);
+    await contact.disturb('fault', async () => {});
+    check('Cannot reach a node')();
+    expect(check('n1 answers 409: Document update conflict.')).toThrow(unexplained);
   });
 });
 
