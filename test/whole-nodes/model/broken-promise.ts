@@ -54,7 +54,6 @@ export const excuses = [
   'the former leader had not returned',
   'a merge outlived the deletion',
   'an equal edit was replaced',
-  'a value that was changed back counts as unwritten',
   'PouchDB passed a revision on without its tallies',
   'the edit waits in quarantine',
   'the document was purged',

@@ -228,16 +228,16 @@ describe('the excuse of an undone deletion', () => {
 
 describe('the model of a task', () => {
   /** Each turn names the revision that it read and the one that it made, as in `1-open 2-done`. */
-  function judge(story: readonly string[], live: readonly string[], { hasValidation = false } = {}) {
+  function judge(story: readonly string[], live: readonly string[]) {
     const { documents } = modelOf({ strategy: 'multi-leader', resolver: 'merge' });
     const revisionOf = (_rev: string) => ({ _id: 'task', _rev, state: _rev.split('-')[1] as Turn['state'] });
     const turns = story.map((turn) => {
       const [read, made] = turn.split(' ').map(revisionOf);
-      const write = Object.assign(documents.begin('change', read!), { isOfDevice: true });
+      const write = documents.begin('change', read!);
       documents.end(write, 'acknowledged');
       return { write, state: made!.state, rev: made!._rev };
     });
-    return judgeTask({ documents, hasValidation }, turns, live.map(revisionOf));
+    return judgeTask(documents, turns, live.map(revisionOf));
   }
   const loss = breaks('acknowledged writes stay');
 
@@ -253,9 +253,8 @@ describe('the model of a task', () => {
     expect(() => judge([...story, '1-open 2-done-b'], ['3-open'])).toThrow(loss);
   });
 
-  it('excuses a tick that was taken back only under a validation function', () => {
+  it('notices that a concurrent deletion has replaced a tick and its undoing', () => {
     const story = ['1-open 2-deleted', '1-open 2-done', '2-done 3-open'];
-    expect(judge(story, [], { hasValidation: true })).toEqual(['a value that was changed back counts as unwritten']);
     expect(() => judge(story, [])).toThrow(loss);
   });
 });

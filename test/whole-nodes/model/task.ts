@@ -11,11 +11,6 @@ import { type Documents, mustKnow, type Revision, type Write } from './documents
 
 export const taskIdPrefix = 'task-';
 
-interface TaskDatabase {
-  readonly documents: Documents;
-  readonly hasValidation: boolean;
-}
-
 export interface Turn {
   readonly write: Write;
   readonly state: 'open' | 'done' | 'deleted';
@@ -24,7 +19,7 @@ export interface Turn {
 }
 
 /** @param turns in their order @param live the live leaves of the task @returns the excuses that the task needs */
-export function judgeTask(database: TaskDatabase, turns: readonly Turn[], live: readonly Revision[]): Excuse[] {
+export function judgeTask(documents: Documents, turns: readonly Turn[], live: readonly Revision[]): Excuse[] {
   const possible = turns.filter(({ write }) => write.outcome !== 'refused');
   return possible.flatMap((turn, place) => {
     const { state, write } = turn;
@@ -37,26 +32,17 @@ export function judgeTask(database: TaskDatabase, turns: readonly Turn[], live: 
       );
     const readLater = possible.slice(place + 1).map((later) => later.write.read);
     if (state === 'deleted' || [...live, ...readLater].some((revision) => revision.state === state)) return [];
-    const excuse = excuseOf(database, turn, possible.toSpliced(place, 1));
+    const excuse = excuseOf(documents, turn, possible.toSpliced(place, 1));
     if (excuse === undefined) throw new BrokenPromise('acknowledged writes stay', detail);
     return [excuse];
   });
 }
 
-function excuseOf(
-  { documents, hasValidation }: TaskDatabase,
-  { rev, state, write }: Turn,
-  others: readonly Turn[],
-): Excuse | undefined {
+function excuseOf(documents: Documents, { rev, state, write }: Turn, others: readonly Turn[]): Excuse | undefined {
   // Somebody had replaced this very revision before the turn made it.
   const hasReplacedTwin = others.some((other) => other.write.read._rev === rev);
   if (hasReplacedTwin && !documents.hasFields) return 'an equal edit was replaced';
   const rivals = others.filter((other) => other.state !== state).map((other) => other.write);
   const isOverruled = rivals.some((rival) => !mustKnow(rival, write) && documents.mayOverrule(rival, write));
-  if (isOverruled) return 'a concurrent write won';
-  // Two branches began at a revision with this state, so the turn's branch has come back to it.
-  const bases = others.flatMap(({ write: { read } }) => (read.state === state ? [read._rev] : []));
-  const isChangedBack = new Set(bases).size < bases.length;
-  const isComparedWithBase = write.isOfDevice && (hasValidation || write.read._rev === undefined);
-  return isChangedBack && isComparedWithBase ? 'a value that was changed back counts as unwritten' : undefined;
+  return isOverruled ? 'a concurrent write won' : undefined;
 }

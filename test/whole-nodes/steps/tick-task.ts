@@ -58,7 +58,7 @@ export const step: Step = {
     if (offlineFrom < turnsMax) world.offline.delete('ben');
     world.endings.check.push(async () => {
       const live = (await agreedLeaves(world, database)).filter(({ _id }) => _id === id);
-      world.excuses.push(...judgeTask(database, turns, live));
+      world.excuses.push(...judgeTask(database.documents, turns, live));
     });
   },
 };
