@@ -108,3 +108,21 @@ it('keeps a document that a device created again with its first value, beside an
   await ben.notes.synced();
   expect((await values()).sort()).toEqual([0, 1]);
 });
+
+it.each([
+  { what: 'known defect:', settings: {}, mark: knownDefect },
+  { what: 'with `fields`', settings: { fields: { votes: 'counter' } as const }, mark: holds },
+])('$what keeps the last value of a new device that has created the same document', async ({ mark, settings }) => {
+  const { world, values } = await openNotes({ strategy: 'multi-leader', resolver: 'merge', ...settings });
+  const [ann, ben] = [world.phone('notes'), world.phone('notes')];
+  await ben.offline(async () => {
+    for (const { notes } of [ann, ben]) await notes.put({ _id: 'job', n: 0 });
+    await ann.notes.sent();
+    await ann.notes.update('job', patch({ n: 2 }));
+    await ann.notes.sent();
+    for (const n of [1, 0]) await ben.notes.update('job', patch({ n }));
+  });
+  await ben.notes.synced();
+  const kept = await values();
+  mark(() => expect(kept).toContain(0));
+});

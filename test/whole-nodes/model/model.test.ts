@@ -227,13 +227,15 @@ describe('the excuse of an undone deletion', () => {
 });
 
 describe('the model of a task', () => {
-  /** Each turn names the revision that it read and the one that it made, as in `1-open 2-done`. */
+  /** Each turn names the revision that it read and the one that it made, as in `1-open 2-done`. A creation read none. */
   function judge(story: readonly string[], live: readonly string[]) {
     const { documents } = modelOf({ strategy: 'multi-leader', resolver: 'merge' });
     const revisionOf = (_rev: string) => ({ _id: 'task', _rev, state: _rev.split('-')[1] as Turn['state'] });
     const turns = story.map((turn) => {
       const [read, made] = turn.split(' ').map(revisionOf);
-      const write = documents.begin('change', read!);
+      const write = Object.assign(documents.begin('change', read!._rev ? read! : { _id: 'task' }), {
+        isOfDevice: true,
+      });
       documents.end(write, 'acknowledged');
       return { write, state: made!.state, rev: made!._rev };
     });
@@ -253,8 +255,9 @@ describe('the model of a task', () => {
     expect(() => judge([...story, '1-open 2-done-b'], ['3-open'])).toThrow(loss);
   });
 
-  it('notices that a concurrent deletion has replaced a tick and its undoing', () => {
-    const story = ['1-open 2-deleted', '1-open 2-done', '2-done 3-open'];
+  it('excuses a return to the first state only after two equal creations', () => {
+    const story = [' 1-open', '1-open 2-deleted', '1-open 2-done', '2-done 3-open'];
+    expect(judge([' 1-open', ...story], [])).toEqual(['an equal edit was replaced']);
     expect(() => judge(story, [])).toThrow(loss);
   });
 });
