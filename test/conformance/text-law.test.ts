@@ -67,6 +67,7 @@ it.each<[readonly Writer[]]>([
 it.each<[string, number, readonly Writer[]]>([
   ['one side replaces a line whose start the other one has deleted', 166, ['http', 'http']],
   ['two sides delete the line ends before and behind one line', 170, ['http', 'http']],
+  ['two sides delete one line, and one also the word before it', 968151821, ['http', 'http']],
   ['one side adds a word, and the other one a line at the same place', 437, ['http', 'http']],
   ['both sides add a line at the same place', 491, ['http', 'http']],
   ['release 0.3.0 writes a word anew that the other side has deleted', 24, ['http', 'letters']],

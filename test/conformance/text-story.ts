@@ -259,7 +259,7 @@ export class TextStory {
   }
 
   #write(parent: Written | undefined, body: JsonObject): Written {
-    const words = wordsIn(body.text);
+    const words = this.#wordsOf(body);
     const added = new Set([...(parent?.added ?? []), ...words]);
     const deleted = new Set([...added].filter((word) => !words.includes(word)));
     mergeYjsDocInto(this.#edits, decodeStoredYjsState(body) ?? createEmptyYjsDoc());
@@ -361,9 +361,7 @@ export class TextStory {
   /** Whether the text has each word once that nobody deleted, and nothing else. Only a typist puts words into another line. */
   #isRight({ added, body, deleted }: Written): boolean {
     const wanted = [...added].filter((word) => !deleted.has(word));
-    // Yjs alone joins a rich text, so two words that replace the same one may touch.
-    const words = this.#options.isRich ? (String(body.text).match(/t\d+e\d+t/g) ?? []) : wordsIn(body.text);
-    if (words.toSorted().join() !== wanted.sort().join()) return false;
+    if (this.#wordsOf(body).toSorted().join() !== wanted.sort().join()) return false;
     const lines = String(body.text)
       .trim()
       .split(/\s*\n\s*/);
@@ -372,6 +370,11 @@ export class TextStory {
       (lines.length === new Set(wanted.map(lineOf)).size &&
         lines.every((line) => new Set(wordsIn(line).map(lineOf)).size === 1))
     );
+  }
+
+  /** Yjs alone joins a rich text, so two words that replace the same one may touch. */
+  #wordsOf({ text }: JsonObject): readonly string[] {
+    return this.#options.isRich ? (String(text).match(/t\d+e\d+t/g) ?? []) : wordsIn(text);
   }
 
   #draw(): string {

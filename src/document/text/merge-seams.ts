@@ -171,11 +171,15 @@ function seamsOf(pieces: readonly YjsTextPiece[], sides: Sides): readonly Seam[]
   });
   const neighboursOf = (piece: YjsTextPiece, end: 0 | 1) =>
     views.flatMap((view) => (view.has(piece) ? [view.get(piece)![end]] : []));
-  const visible = pieces.filter(isVisible);
-  return visible.slice(1).flatMap((right, at) => {
-    const left = visible[at]!;
+  const visible = pieces.flatMap((piece, at) => (piece.isVisible ? at : []));
+  return visible.slice(1).flatMap((to, at) => {
+    const [left, right] = [pieces[visible[at]!]!, pieces[to]!];
     const areOfSides = [left, right].every((piece) => views.some((view) => view.has(piece)));
     if (!areOfSides || neighboursOf(left, 1).includes(right)) return [];
+    // Two sides may delete the same line, one with the line end before it and one with the line end behind it.
+    const lineEnds = pieces.slice(visible[at]! + 1, to).filter(({ text }) => lineEndPattern.test(text));
+    if (views.every((view) => view.has(left) && view.has(right) && lineEnds.some((end) => view.has(end))))
+      return { left, right, behind: gaps.line, before: gaps.line };
     const behind = neighboursOf(left, 1).map((next) => gapOf(next && firstOf(next), beginsWithLetter));
     const before = neighboursOf(right, 0).map((last) => gapOf(last && lastOf(last), endsWithLetter));
     return { left, right, behind: Math.min(...behind), before: Math.min(...before) };
