@@ -11,7 +11,7 @@ import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../document/graph/revision-path.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import type { ResolvableLeaf } from '../../document/merge/conflict-resolution.ts';
-import type { DetourQuestion } from '../../document/merge/detours.ts';
+import type { DetourCheck } from '../../document/merge/detours.ts';
 import { findBorrowedRevisions, pushedAncestorsOf } from '../../document/merge/pushed-revision.ts';
 import { failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
@@ -160,7 +160,7 @@ export class ReplicatedWriteReviewer {
     const request = this.#requestOf(batch, head, [...needed, ...named, ...borrowed]);
     const { attachments, body } = content;
     const pushed = { attachments, body, deleted, path, fieldVersions, parent, named, borrowed };
-    const reviewWithout = (refusedDetours: DetourQuestion['paths']) =>
+    const reviewWithout = (refusedDetours: DetourCheck['paths']) =>
       scheduleHistoryJob(
         this.#database,
         head,
@@ -197,7 +197,7 @@ export class ReplicatedWriteReviewer {
         !(await Promise.all(steps.map((step) => validator.ask(functions, step, sender!, sender)))).some(Boolean);
       const overLeaves = review.overwritten.map((leaf) => ({ document: content, former: { ...leaf, id } }));
       if (!(await accepts(overLeaves))) return withCheckedFieldVersions(arrival, undefined);
-      const refused: DetourQuestion['paths'][] = [];
+      const refused: DetourCheck['paths'][] = [];
       for (const { from, paths, to } of review.detours) {
         const back = { document: content, former: { ...(former ?? content), ...from } };
         if (!(await accepts(to ? [{ document: { ...content, ...to }, former }, back] : [back]))) refused.push(paths);

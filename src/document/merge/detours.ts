@@ -14,22 +14,22 @@ import { contentOfFields } from './outlined-content.ts';
 export interface Detour {
   readonly path: readonly string[];
   readonly value: unknown;
-  /** Only a tally tells the real value in between. A guess may break a schema, so it stands only in the old document. */
-  readonly isGuessed: boolean;
+  /** Only a tally tells the real value in between. An estimate may break a schema, so it stands only in the old document. */
+  readonly isEstimate: boolean;
 }
 
 /** May the sender write `to` over his base, and his revision over `from`? The answer counts for the fields at `paths`. */
-export interface DetourQuestion {
+export interface DetourCheck {
   readonly paths: readonly Detour['path'][];
   readonly to: RevisionBodyAndAttachments | undefined;
   readonly from: RevisionBodyAndAttachments;
 }
 
-/** Each question copies the document. Further fields share one question. */
-const separateGuessesMax = 16;
+/** Each check copies the document. Further fields share one check. */
+const separateEstimatesMax = 16;
 
 /** The value that the write would replace in another side, or else another value of the same type. */
-export function guessDetourValue(value: unknown, leaves: readonly VersionedField[]): unknown {
+export function estimateDetourValue(value: unknown, leaves: readonly VersionedField[]): unknown {
   const rival = leaves.find((leaf) => fieldValueComparisonKey(leaf.value) !== fieldValueComparisonKey(value));
   if (rival) return rival.value;
   if (typeof value === 'string') return `${value}?`;
@@ -37,23 +37,23 @@ export function guessDetourValue(value: unknown, leaves: readonly VersionedField
   return Array.isArray(value) && value.length > 0 ? value.slice(0, -1) : !value;
 }
 
-/** Each guess gets a question of its own, so that a protected field does not take the other writes with it. */
-export function questionsAboutDetours(
+/** Each estimate gets a check of its own, so that a protected field does not take the other writes with it. */
+export function planDetourChecks(
   detours: readonly Detour[],
   { base, pushed }: Readonly<Record<'base' | 'pushed', RevisionBodyAndAttachments>>,
-): readonly DetourQuestion[] {
-  const guesses = detours.filter(({ isGuessed }) => isGuessed);
+): readonly DetourCheck[] {
+  const estimates = detours.filter(({ isEstimate }) => isEstimate);
   const groups = [
-    detours.filter(({ isGuessed }) => !isGuessed),
-    ...guesses.slice(0, separateGuessesMax).map((guess) => [guess]),
-    guesses.slice(separateGuessesMax),
+    detours.filter(({ isEstimate }) => !isEstimate),
+    ...estimates.slice(0, separateEstimatesMax).map((estimate) => [estimate]),
+    estimates.slice(separateEstimatesMax),
   ];
   return groups
     .filter((group) => group.length > 0)
     .map((group) => {
       const withDetours = (content: RevisionBodyAndAttachments) =>
         contentOfFields(withValuesAt(mergeableFieldsOf(content), group) as JsonObject, content.attachments);
-      const to = group[0]!.isGuessed ? undefined : withDetours(pushed);
+      const to = group[0]!.isEstimate ? undefined : withDetours(pushed);
       return { paths: group.map(({ path }) => path), to, from: withDetours(base) };
     });
 }

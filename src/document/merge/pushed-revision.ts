@@ -18,7 +18,7 @@ import { findRevisionGraphNode, isLeafRevision } from '../graph/revision-graph.t
 import { isJsonObject } from '../json/json-values.ts';
 import { checkPushedFieldVersions } from './checked-field-versions.ts';
 import type { MultiParentRevision, ResolvableLeaf } from './conflict-resolution.ts';
-import { type Detour, type DetourQuestion, questionsAboutDetours } from './detours.ts';
+import { type Detour, type DetourCheck, planDetourChecks } from './detours.ts';
 import { fieldValueComparisonKey } from './field-merge.ts';
 import {
   decodeFieldVersions,
@@ -54,7 +54,7 @@ export interface PushedRevision extends RevisionBodyAndAttachments {
   readonly named: readonly RevisionId[];
   /** See {@link findBorrowedRevisions}. */
   readonly borrowed: readonly RevisionId[];
-  readonly refusedDetours: DetourQuestion['paths'];
+  readonly refusedDetours: DetourCheck['paths'];
 }
 
 export interface PushedRevisionReview {
@@ -68,7 +68,7 @@ export interface PushedRevisionReview {
   /** The field versions as far as they agree with the change from `base`. */
   readonly fieldVersions: string | undefined;
   /** The review holds only if the function accepts all of these. Otherwise it is repeated with `refusedDetours`. */
-  readonly detours: readonly DetourQuestion[];
+  readonly detours: readonly DetourCheck[];
 }
 
 type Side = ResolvableLeaf | MultiParentRevision;
@@ -156,7 +156,7 @@ export function reviewPushedRevision(pushed: PushedRevision, given: LeafMergeInp
     ...review,
     fieldVersions: checked.fieldVersions,
     overwritten: live.filter((_, at) => isBlind || checked.overwritten.includes(others[at]!)),
-    detours: questionsAboutDetours(detours, { base: base ?? pushed, pushed }),
+    detours: planDetourChecks(detours, { base: base ?? pushed, pushed }),
   };
 }
 
