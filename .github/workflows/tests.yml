@@ -31,9 +31,9 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: ${{ (github.event_name == 'schedule' || inputs.long) && 240 || 40 }}
     container:
-      # .ci/run installs the packages of Debian. Tests mount small disks, kill processes, and open many sockets.
+      # .ci/run installs the packages of Debian. Tests kill processes and open many sockets, and one job mounts small disks.
       image: node:20-bookworm
-      options: --init --cap-add SYS_ADMIN --security-opt apparmor=unconfined --shm-size 2g --ulimit nofile=65536
+      options: --init --shm-size 2g --ulimit nofile=65536 ${{ matrix.job == 'processes' && '--cap-add SYS_ADMIN --security-opt apparmor=unconfined' || '' }}
     steps:
       - uses: actions/checkout@v4
         with:

@@ -147,7 +147,7 @@ test.each(
     expect(byId(after)).toEqual(byId(before));
     for (const [at, { _conflicts = [], _id }] of after.entries()) {
       const [has, had] = [_conflicts, before[at]!._conflicts ?? []] as [string[], string[]];
-      expect(has.length, `${_id}`).toBeLessThanOrEqual(had.length);
+      expect(has.length, `the sides of ${_id}`).toBeLessThanOrEqual(had.length);
       if (has.length < had.length) expect(foreseen).toMatch(new RegExp(`losing sides.*${_id}`));
     }
     const { rows } = await pouch.allDocs({ keys: ids, include_docs: true, conflicts: true });

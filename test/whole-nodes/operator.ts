@@ -72,7 +72,7 @@ export class Operator {
     this.#printed = this.#said = '';
     if (command !== runStatusCommand)
       this.#world.say(
-        `tercet ${command.name.replace(/[A-Z].*/, '')} ${words.join(' ')} at ${host.name} exits with ${code}. ${printed.trim()}`,
+        `tercet ${nameOf(command)} ${words.join(' ')} at ${host.name} exits with ${code}. ${printed.trim()}`,
       );
     return { code, printed, said };
   }
@@ -82,7 +82,7 @@ export class Operator {
     const world = this.#world;
     await world.despiteFaults(async () => {
       const { code, printed, said } = await this.run(command, random.pick(world.cluster.members), ...words);
-      return code === 0 ? undefined : `tercet ${command.name} exits with ${code}: ${said}${printed}`;
+      return code === 0 ? undefined : `tercet ${nameOf(command)} exits with ${code}: ${said}${printed}`;
     });
   }
 
@@ -153,4 +153,12 @@ export class Operator {
       );
     }
   }
+}
+
+/** `runSwitchStrategyCommand` is typed as `tercet switch`. */
+function nameOf({ name }: Command): string {
+  return name
+    .replace('ClusterMembership', 'Node')
+    .replace(/^run([A-Z][a-z]+).*/, '$1')
+    .toLowerCase();
 }

@@ -17,7 +17,7 @@ export interface Step {
   run(world: World, random: SeededRandom): Promise<void>;
 }
 
-const kinds = readdirSync(new URL('steps', import.meta.url)).map((file) => file.replace(/\.ts$/, ''));
+const kinds = readdirSync(new URL('steps', import.meta.url)).flatMap((file) => /^([\w-]+)\.ts$/.exec(file)?.[1] ?? []);
 const load = async (kind: string) => [kind, (await import(`./steps/${kind}.ts`)).step as Step] as const;
 
 export const steps: ReadonlyMap<string, Step> = new Map(await Promise.all(kinds.sort().map(load)));

@@ -128,3 +128,16 @@ describe('the base of a switch', () => {
     close();
   });
 });
+
+it.each(['multi-leader', 'leaderless'] as const)(
+  'takes a purge that only another replica has: %s',
+  async (strategy) => {
+    const { base, close, ends, gathering, others } = await gatheringOf(strategy);
+    const leaf = replicatedRevision('a', 1, ['a'.repeat(32)]);
+    for (const replica of [base, others[0]!]) await replica.insert([leaf]);
+    await others[0]!.purge(new Map([['a', [leaf.revision]]]));
+    expect(await gathering.through(ends())).toBe(true);
+    close();
+    expect(base.read('a').kind).not.toBe('found');
+  },
+);

@@ -66,12 +66,20 @@ function plantBug(wanted: string): string {
   const bug = plantedBugs.find(({ name }) => name === wanted);
   if (bug === undefined) throw new Error(`--plant needs one of ${plantedBugs.map(({ name }) => name).join(', ')}.`);
   bug.plant();
-  print(`The bug should break "${bug.law}". Add --plant ${wanted} to the commands below.\n`);
+  process.on('exit', () => print(`The bug should break "${bug.law}". Add --plant ${wanted} to run it again.\n`));
   return bug.plan;
 }
 
 function showLayouts(): boolean {
-  for (let seed = 1; seed <= 100; seed += 1) print(`${seed} ${JSON.stringify(layoutOf(seed))}\n`);
+  for (let seed = 1; seed <= 100; seed += 1) {
+    const { databases, regions } = layoutOf(seed);
+    const described = databases.map(({ hasValidation, isShared, quotaBytes, replication }) =>
+      [...Object.values(replication), hasValidation && 'validated', isShared && 'shared', quotaBytes && 'quota']
+        .filter(Boolean)
+        .join(' '),
+    );
+    print(`${seed}: ${[regions.map((region) => region ?? 'node').join(' '), ...described].join(' | ')}\n`);
+  }
   return true;
 }
 
