@@ -420,6 +420,21 @@ describe('a value that a person changes offline and changes back', () => {
     await fc.assert(property, { examples: examples.map(told), numRuns: sizeOfRun(4, 200) });
   });
 
+  it('counts in many fields at once, and none of them grants the right to another one', async () => {
+    const guard = `if (old && !old.open && doc.title !== old.title && user.name !== 'ann') throw { forbidden: 'No.' };`;
+    const itemsOf = (value: number) => Object.fromEntries(Array.from({ length: 50 }, (_, at) => [`item${at}`, value]));
+    const first = { items: itemsOf(0), open: false, title: 'tea' };
+    const { ann, ben, sides } = await (await Board.open('multi-leader', fields, guard)).card(first);
+    await ann.edit({ title: 'milk' }).push();
+    await ben
+      .edit({ items: itemsOf(1), open: true, title: 'mine' })
+      .edit(first)
+      .push();
+    await ann.edit({ items: itemsOf(2) }).push();
+    const wanted = [0, 2].map((value) => ({ ...first, items: itemsOf(value), title: 'milk' }));
+    expect(new Set(await sides())).toEqual(new Set(wanted));
+  });
+
   it('counts only in the fields that the person may change', async () => {
     const { ann, ben, sides } = await (await Board.open('multi-leader', fields)).card();
     await ben.edit({ title: 'mine', note: 'of Ben' }).edit({ title: 'tea', note: '' }).push();

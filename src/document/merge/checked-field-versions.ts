@@ -10,7 +10,7 @@
  */
 
 import { isJsonObject } from '../json/json-values.ts';
-import { type Detour, estimateDetourValue } from './detours.ts';
+import { type Detour, estimateDetour } from './detours.ts';
 import { fieldValueComparisonKey, findUnseenFieldWrites } from './field-merge.ts';
 import {
   buildObjectVersionVector,
@@ -66,10 +66,10 @@ function checkField(
   if (!isJsonObject(value)) {
     const own = asTalliedSide(field);
     const detour = own && findDetour(own, base, [...bases, ...leaves]);
-    const isKept = own && (detour === undefined || allowsDetour({ path, value: detour, isEstimate: false }));
+    const isKept = own && (detour === undefined || allowsDetour({ path, value: detour, source: 'tally' }));
     isChanged ||= isKept === true && detour !== undefined;
     if (!isChanged && !own && !base.vector.tally && field.vector.heads.some(field.descendsFrom))
-      isChanged = allowsDetour({ path, value: estimateDetourValue(value, leaves), isEstimate: true });
+      isChanged = allowsDetour(estimateDetour(path, value, leaves));
     const { born, heads, members, past } = isChanged ? field.vector : base.vector;
     const tally = isKept ? own.tally : isChanged ? undefined : base.vector.tally;
     return { isChanged, vector: { heads, past, born, members, tally } };

@@ -15,7 +15,7 @@ export interface Detour {
   readonly path: readonly string[];
   readonly value: unknown;
   /** Only a tally tells the real value in between. An estimate may break a schema, so it stands only in the old document. */
-  readonly isEstimate: boolean;
+  readonly source: 'tally' | 'rival' | 'made_up';
 }
 
 /** May the sender write `to` over his base, and his revision over `from`? The answer counts for the fields at `paths`. */
@@ -25,13 +25,16 @@ export interface DetourCheck {
   readonly from: RevisionBodyAndAttachments;
 }
 
-/** Each check copies the document. Further fields share one check. */
+/** Each check copies the document, so further estimates share their checks. */
 const separateEstimatesMax = 16;
 
-/** The value that the write would replace in another side, or else another value of the same type. */
-export function estimateDetourValue(value: unknown, leaves: readonly VersionedField[]): unknown {
+/** Takes the value that the write would replace in another side, or else another value of the same type. */
+export function estimateDetour(path: Detour['path'], value: unknown, leaves: readonly VersionedField[]): Detour {
   const rival = leaves.find((leaf) => fieldValueComparisonKey(leaf.value) !== fieldValueComparisonKey(value));
-  if (rival) return rival.value;
+  return rival ? { path, value: rival.value, source: 'rival' } : { path, value: valueNear(value), source: 'made_up' };
+}
+
+function valueNear(value: unknown): unknown {
   if (typeof value === 'string') return `${value}?`;
   if (typeof value === 'number') return value + 1;
   return Array.isArray(value) && value.length > 0 ? value.slice(0, -1) : !value;
@@ -42,18 +45,21 @@ export function planDetourChecks(
   detours: readonly Detour[],
   { base, pushed }: Readonly<Record<'base' | 'pushed', RevisionBodyAndAttachments>>,
 ): readonly DetourCheck[] {
-  const estimates = detours.filter(({ isEstimate }) => isEstimate);
-  const groups = [
-    detours.filter(({ isEstimate }) => !isEstimate),
-    ...estimates.slice(0, separateEstimatesMax).map((estimate) => [estimate]),
-    estimates.slice(separateEstimatesMax),
+  const [tallied, ...estimated] = ['tally', 'rival', 'made_up'].map((each) =>
+    detours.filter(({ source }) => source === each),
+  );
+  // A made-up value never shares a check with a rival, because it might grant the right to replace that rival.
+  const split = (all: readonly Detour[]) => [
+    ...all.slice(0, separateEstimatesMax).map((one) => [one]),
+    all.slice(separateEstimatesMax),
   ];
+  const groups = [tallied!, ...estimated.flatMap(split)];
   return groups
     .filter((group) => group.length > 0)
     .map((group) => {
       const withDetours = (content: RevisionBodyAndAttachments) =>
         contentOfFields(withValuesAt(mergeableFieldsOf(content), group) as JsonObject, content.attachments);
-      const to = group[0]!.isEstimate ? undefined : withDetours(pushed);
+      const to = group === tallied ? withDetours(pushed) : undefined;
       return { paths: group.map(({ path }) => path), to, from: withDetours(base) };
     });
 }
