@@ -520,6 +520,7 @@ describe.each(isLong ? strategies : strategies.slice(1, 2))('under rules about p
       'ann up, ann reload, ann down, ben up',
       'ann label, ann up, ann label, ann label, ben label, ben up',
       'ben label, ben push, ben compact, ann label',
+      'ben down, ann label, ann own, ann push, ben pull, ann down, ann label, ann push, ann compact',
     ];
     await fc.assert(fc.asyncProperty(fc.array(action, { minLength: 5, maxLength: 20, size: 'max' }), story), {
       examples: examples.map(told),

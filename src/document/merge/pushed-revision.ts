@@ -21,6 +21,7 @@ import type { MultiParentRevision, ResolvableLeaf } from './conflict-resolution.
 import { type Detour, type DetourCheck, planDetourChecks } from './detours.ts';
 import { fieldValueComparisonKey } from './field-merge.ts';
 import {
+  createAncestorWritePredicate,
   decodeFieldVersions,
   emptyVersionVector,
   type FieldVersions,
@@ -259,7 +260,9 @@ function versionedSide(
   const value = mergeableFieldsOf(side);
   if (parents !== undefined) {
     const vector = fieldVersions === undefined ? undefined : decodeFieldVersions(fieldVersions);
-    return vector && { value, vector, descendsFrom: () => false };
+    // The vectors of a compacted parent lack the writes that it has replaced.
+    const lines = parents.map((parent) => createAncestorWritePredicate(history.graph, parent, history.digest));
+    return vector && { value, vector, descendsFrom: (writeId) => lines.some((hasWrite) => hasWrite(writeId)) };
   }
   const traced = deriveFieldVersionsFromAncestors(history, revision);
   const isNewOrigin = child && traced?.vector.origin !== child.origin && !readStoredFieldVersions(history, revision);
