@@ -136,7 +136,7 @@ export const deviceBugs: Readonly<Record<string, PlantedDeviceBug>> = {
   'batch-dropped-in-pull': {
     explanation: 'a device forgets the batches that arrive during a pull',
     checker: 'in-step',
-    seedFirst: 6,
+    seedFirst: 250,
     canary: {
       stepBatchSchedule: (schedule, event) =>
         stepBatchSchedule(event.kind === 'pulled' ? { ...schedule, held: [] } : schedule, event),
