@@ -24,7 +24,6 @@ import type { FieldRules } from '../../src/document/merge/field-rules.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import { isLong, sizeOfRun } from '../cases.ts';
 import { admin, collect } from '../client/scene.ts';
-import { knownDefect } from '../support/known-defect.ts';
 import { holdingNewsInPushes } from './news-relay.ts';
 import { DeviceWorld, password } from './world.ts';
 
@@ -435,24 +434,57 @@ describe('a value that a person changes offline and changes back', () => {
     expect(new Set(await sides())).toEqual(new Set(wanted));
   });
 
-  it('counts only in the fields that the person may change', async () => {
+  it('yields only to those concurrent values that the person may not replace', async () => {
     const { ann, ben, sides } = await (await Board.open('multi-leader', fields)).card();
-    await ben.edit({ title: 'mine', note: 'of Ben' }).edit({ title: 'tea', note: '' }).push();
     await ann.edit({ title: 'milk', note: 'of Ann' }).push();
+    await ben.edit({ title: 'mine', note: 'of Ben' }).edit({ title: 'tea', note: '' }).push();
     expect(valuesOf(await sides(), 'title', 'note')).toEqual(['milk,', 'milk,of Ann']);
   });
 
-  it.each([
-    { what: 'stays beside an earlier', isRivalFirst: true, mark: (expectRight: () => void) => expectRight() },
-    { what: 'known defect: stays beside a later', isRivalFirst: false, mark: knownDefect },
-  ])('$what push, under a function that checks the old value', async ({ isRivalFirst, mark }) => {
-    const board = await Board.open('multi-leader', fields, `if (old) ${schema.replace('doc.col', 'old.col')}`);
-    const { ann, ben, sides } = await board.card();
-    const phones = [ann.edit({ col: 'doing' }), ben.edit({ col: 'done' }).edit({ col: 'todo' })];
-    for (const phone of isRivalFirst ? phones : phones.toReversed()) await phone.push();
-    const columns = valuesOf(await sides(), 'col');
-    mark(() => expect(columns).toEqual(['doing', 'todo']));
+  it('stays in a field that shares its check with a protected one', async () => {
+    const items = Object.fromEntries(Array.from({ length: 20 }, (_, at) => [`item${at}`, 0]));
+    const first = { ...card, items };
+    const { ann, ben, sides } = await (await Board.open('multi-leader', fields)).card(first);
+    await ben.edit({ items: {}, note: 'of Ben', title: 'mine' }).edit(first).push();
+    await ann.edit({ note: 'of Ann' }).push();
+    expect(valuesOf(await sides(), 'note')).toEqual(['', 'of Ann']);
   });
+
+  it.each([fields, { '*': 'latest' } as const])(
+    'obeys any table of moves, and is never lost, under %j',
+    async (rules) => {
+      const columns = ['todo', 'doing', 'done', 'other'];
+      const allMoves = columns.flatMap((from) => columns.flatMap((to) => (from === to ? [] : `${from}>${to}`)));
+      const onlyMoves = `
+      function col(card) { return card.place && /^(todo|doing|done)$/.test(card.place.col) ? card.place.col : 'other'; }
+      if (user.name === 'ben' && col(old) !== col(doc) && old.moves.indexOf(col(old) + '>' + col(doc)) < 0)
+        throw { forbidden: 'No such move.' };`;
+      const board = await Board.open('multi-leader', rules, onlyMoves);
+      const story = async (moves: string[], rival: string, isRivalFirst: boolean) => {
+        const { ann, ben, sides } = await board.card({ moves, place: { col: 'todo' } });
+        ann.edit({ place: rival === 'other' ? undefined : { col: rival } });
+        ben.edit({ place: { col: 'done' } }).edit({ place: { col: 'todo' }, note: 'of Ben' });
+        for (const phone of isRivalFirst ? [ann, ben] : [ben, ann]) await phone.push();
+        // The device still has its own version vectors, and sends them again.
+        await ben.edit({ note: 'again' }).push();
+        const shown = (await sides()).map(({ place }) => place?.col ?? 'other');
+        const mayReturnFrom = (col: string) => moves.includes(`todo>${col}`) && moves.includes(`${col}>todo`);
+        expect(ben.refusals).toEqual([]);
+        expect(shown.includes('todo')).toBe(!isRivalFirst || moves.includes(`${rival}>todo`));
+        if (rules === fields || !columns.some(mayReturnFrom)) expect(shown).toContain(rival);
+        else if (moves.length === allMoves.length) expect(shown).toEqual(['todo']);
+      };
+      await fc.assert(fc.asyncProperty(fc.subarray(allMoves), fc.constantFrom('doing', 'other'), fc.boolean(), story), {
+        examples: [
+          [['todo>done', 'done>todo'], 'doing', false],
+          [['other>todo'], 'doing', false],
+          [['other>todo'], 'other', false],
+          [allMoves, 'doing', false],
+        ],
+        numRuns: sizeOfRun(10, 300),
+      });
+    },
+  );
 
   it('keeps a document that somebody deletes meanwhile', async () => {
     const { ann, ben, sides } = await (await Board.open('multi-leader', fields)).card();
@@ -683,17 +715,25 @@ describe('a dishonest device', () => {
     expect(valuesOf(await sides(), 'title')).toEqual(['mine', 'tea']);
   });
 
-  it('cannot claim a write of a field that it has not changed', async () => {
-    const board = await Board.open(strategy, { '*': 'latest' });
-    const { ann, ben, sides } = await board.card();
-    ann.edit({ title: 'milk' });
-    const { heads } = JSON.parse(ann.entry.versions[0]!.marks!).members.title;
-    await ben
-      .edit({ col: 'done' })
-      .push(forging(({ members }) => Object.assign(members, { title: { ...members.col, past: heads } })));
-    await ann.push();
-    expect(await sides()).toMatchObject([{ title: 'milk', col: 'done' }]);
-  });
+  it.each([
+    { arrives: 'earlier', shown: ['milk,todo'], refusals: ['Only the author renames.'] },
+    { arrives: 'later', shown: ['milk,done', 'tea,done'], refusals: [] },
+  ])(
+    'cannot replace a protected value that arrives $arrives by claiming a write',
+    async ({ arrives, refusals, shown }) => {
+      const board = await Board.open(strategy, { '*': 'latest' });
+      const { ann, ben, sides } = await board.card();
+      ann.edit({ title: 'milk' });
+      const { heads } = JSON.parse(ann.entry.versions[0]!.marks!).members.title;
+      if (arrives === 'earlier') await ann.push();
+      await ben
+        .edit({ col: 'done' })
+        .push(forging(({ members }) => Object.assign(members, { title: { ...members.col, past: heads } })));
+      await ann.push();
+      expect(valuesOf(await sides(), 'title', 'col')).toEqual(shown);
+      expect(ben.refusals).toEqual(refusals);
+    },
+  );
 
   it('cannot replace the write of another side by claiming to have seen it', async () => {
     const board = await Board.open(strategy, fields);

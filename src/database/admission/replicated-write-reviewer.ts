@@ -11,8 +11,7 @@ import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../document/graph/revision-path.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import type { ResolvableLeaf } from '../../document/merge/conflict-resolution.ts';
-import type { DetourCheck } from '../../document/merge/detours.ts';
-import { findBorrowedRevisions, pushedAncestorsOf } from '../../document/merge/pushed-revision.ts';
+import { findBorrowedRevisions, type PushedRevision, pushedAncestorsOf } from '../../document/merge/pushed-revision.ts';
 import { failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { isDamagedDataError } from '../../store/damaged-values.ts';
@@ -160,15 +159,15 @@ export class ReplicatedWriteReviewer {
     const request = this.#requestOf(batch, head, [...needed, ...named, ...borrowed]);
     const { attachments, body } = content;
     const pushed = { attachments, body, deleted, path, fieldVersions, parent, named, borrowed };
-    const reviewWithout = (refusedDetours: DetourCheck['paths']) =>
+    const reviewWith = (verdicts: PushedRevision['verdicts']) =>
       scheduleHistoryJob(
         this.#database,
         head,
         'reviewPushedRevision',
-        { ...request, needed, pushed: { ...pushed, refusedDetours } },
+        { ...request, needed, pushed: { ...pushed, verdicts } },
         { extraWeight: body.length + (fieldVersions?.length ?? 0) },
       );
-    const review = await reviewWithout([]);
+    const review = await reviewWith([]);
     const checked = withCheckedFieldVersions(arrival, review.fieldVersions);
     // Where conflicts stay, a person who resolves one may keep any side, as by `_conflicts`.
     if (review.merged.length === 0 && named.length > 0 && fieldVersions === undefined && !this.#mergesFields)
@@ -197,12 +196,13 @@ export class ReplicatedWriteReviewer {
         !(await Promise.all(steps.map((step) => validator.ask(functions, step, sender!, sender)))).some(Boolean);
       const overLeaves = review.overwritten.map((leaf) => ({ document: content, former: { ...leaf, id } }));
       if (!(await accepts(overLeaves))) return withCheckedFieldVersions(arrival, undefined);
-      const refused: DetourCheck['paths'][] = [];
-      for (const { from, paths, to } of review.detours) {
-        const back = { document: content, former: { ...(former ?? content), ...from } };
-        if (!(await accepts(to ? [{ document: { ...content, ...to }, former }, back] : [back]))) refused.push(paths);
+      const verdicts: PushedRevision['verdicts'][number][] = [];
+      for (const { from, isOfRival, paths, to } of review.detours) {
+        const mayReturn = await accepts([{ document: content, former: { ...(former ?? content), ...from } }]);
+        if (mayReturn && (await accepts([{ document: { ...content, ...to }, former }]))) continue;
+        for (const field of paths) verdicts.push([field, isOfRival && !mayReturn ? 'forbidden' : 'unverified']);
       }
-      const allowed = refused.length > 0 ? await reviewWithout(refused.flat()) : review;
+      const allowed = verdicts.length > 0 ? await reviewWith(verdicts) : review;
       return { ...checked, former, marks: allowed.fieldVersions };
     }
     const merge = { id, functions, sides: review.merged, sender, isSendersChoice: !this.#mergesFields };

@@ -10,7 +10,7 @@
  */
 
 import { isJsonObject } from '../json/json-values.ts';
-import { type Detour, estimateDetour } from './detours.ts';
+import { type Detour, type DetourVerdict, estimateDetour } from './detours.ts';
 import { fieldValueComparisonKey, findUnseenFieldWrites } from './field-merge.ts';
 import {
   buildObjectVersionVector,
@@ -18,17 +18,19 @@ import {
   encodeFieldVersions,
   type FieldVersions,
   type FieldVersionVector,
+  listVersionVectorWriteIds,
+  truncateFieldWriteHistory,
   type VersionedField,
   versionedFieldNamesOf,
   versionedSubfieldOf,
 } from './field-versions.ts';
 import { asTalliedSide, findDetour } from './pushed-tallies.ts';
-import { joinWriteTimes, withWriteTimes } from './write-times.ts';
+import { asUnverifiedWrite, joinWriteTimes, withWriteTimes } from './write-times.ts';
 
 type VersionedDocument = VersionedField<FieldVersions>;
 
 /** Decides whether a field keeps the sender's vector and tally although they tell of this detour. */
-type DetourPredicate = (detour: Detour) => boolean;
+type DetourJudge = (detour: Detour) => DetourVerdict;
 
 /**
  * `overwritten` are the leaves with a write that the field versions claim to have seen, and that no base has seen.
@@ -39,10 +41,10 @@ export function checkPushedFieldVersions<Leaf extends VersionedDocument>(
   edit: VersionedDocument,
   bases: readonly VersionedDocument[],
   leaves: readonly Leaf[],
-  allowsDetour: DetourPredicate,
+  judge: DetourJudge,
 ): { readonly fieldVersions: string | undefined; readonly overwritten: readonly Leaf[] } {
   const { dropped, isDeletion, origin, times } = edit.vector;
-  const checked = { ...edit, vector: checkField(edit, bases, leaves, { allowsDetour, path: [] }).vector };
+  const checked = { ...edit, vector: checkField(edit, bases, leaves, { judge, path: [] }).vector };
   const known = [...bases, { ...edit, value: undefined, vector: emptyVersionVector }];
   const unseenOf = (fields: readonly VersionedField[], other: Pick<VersionedField, 'value' | 'vector'>) =>
     JSON.stringify(findUnseenFieldWrites(fields, other));
@@ -55,32 +57,52 @@ export function checkPushedFieldVersions<Leaf extends VersionedDocument>(
   return { overwritten, fieldVersions: encodeFieldVersions(times ? withWriteTimes(vector, allTimes) : vector) };
 }
 
+interface CheckedField {
+  readonly vector: FieldVersionVector;
+  /** The verdict on the sender's write of the field. Undefined when he has made none. */
+  readonly write: DetourVerdict | undefined;
+}
+
 function checkField(
   field: VersionedField,
   bases: readonly VersionedField[],
   leaves: readonly VersionedField[],
-  { allowsDetour, path }: { readonly allowsDetour: DetourPredicate; readonly path: readonly string[] },
-): { readonly vector: FieldVersionVector; readonly isChanged: boolean } {
+  { judge, path }: { readonly judge: DetourJudge; readonly path: readonly string[] },
+): CheckedField {
   const [{ value }, base] = [field, bases[0]!];
-  let isChanged = bases.some((each) => fieldValueComparisonKey(each.value) !== fieldValueComparisonKey(value));
+  const isChanged = bases.some((each) => fieldValueComparisonKey(each.value) !== fieldValueComparisonKey(value));
+  let write: CheckedField['write'] = isChanged ? 'allowed' : undefined;
   if (!isJsonObject(value)) {
     const own = asTalliedSide(field);
     const detour = own && findDetour(own, base, [...bases, ...leaves]);
-    const isKept = own && (detour === undefined || allowsDetour({ path, value: detour, source: 'tally' }));
-    isChanged ||= isKept === true && detour !== undefined;
-    if (!isChanged && !own && !base.vector.tally && field.vector.heads.some(field.descendsFrom))
-      isChanged = allowsDetour(estimateDetour(path, value, leaves));
-    const { born, heads, members, past } = isChanged ? field.vector : base.vector;
+    const isKept = own && (detour === undefined || judge({ path, value: detour, source: 'tally' }) === 'allowed');
+    if (isKept && detour !== undefined) write = 'allowed';
+    if (!own && !base.vector.tally && field.vector.heads.some(field.descendsFrom))
+      write ??= judge(estimateDetour(path, base, leaves));
+    const { born, heads, members, past } = acceptedVectorOf(field, base, write);
     const tally = isKept ? own.tally : isChanged ? undefined : base.vector.tally;
-    return { isChanged, vector: { heads, past, born, members, tally } };
+    return { write, vector: { heads, past, born, members, tally } };
   }
   const fields = Array.from(versionedFieldNamesOf([field, ...bases]), (name) => {
     const inside = (each: VersionedField) => versionedSubfieldOf(each, name);
-    const options = { allowsDetour, path: [...path, name] };
-    const inner = checkField(inside(field), bases.map(inside), leaves.map(inside), options);
-    isChanged ||= inner.isChanged;
+    const inner = checkField(inside(field), bases.map(inside), leaves.map(inside), { judge, path: [...path, name] });
+    if (write !== 'allowed' && inner.write !== 'forbidden') write = inner.write ?? write;
     return [name, inner.vector] as const;
   });
   const source = isJsonObject(base.value) ? base.vector : field.vector;
-  return { isChanged, vector: buildObjectVersionVector((isChanged ? field : base).vector, [source], value, fields) };
+  return { write, vector: buildObjectVersionVector(acceptedVectorOf(field, base, write), [source], value, fields) };
+}
+
+/** An unverified write has seen only the base and the sender's own revisions, so it replaces no value of anybody else. */
+function acceptedVectorOf(
+  field: VersionedField,
+  base: VersionedField,
+  write: CheckedField['write'],
+): FieldVersionVector {
+  if (write === 'allowed') return field.vector;
+  const head = write === 'unverified' && field.vector.heads.find(field.descendsFrom);
+  if (!head) return base.vector;
+  const earlier = field.vector.past.filter(field.descendsFrom).map(asUnverifiedWrite);
+  const past = truncateFieldWriteHistory([...earlier, ...listVersionVectorWriteIds(base.vector)]);
+  return { ...base.vector, heads: [asUnverifiedWrite(head)], past };
 }

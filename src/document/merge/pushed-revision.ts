@@ -18,7 +18,7 @@ import { findRevisionGraphNode, isLeafRevision } from '../graph/revision-graph.t
 import { isJsonObject } from '../json/json-values.ts';
 import { checkPushedFieldVersions } from './checked-field-versions.ts';
 import type { MultiParentRevision, ResolvableLeaf } from './conflict-resolution.ts';
-import { type Detour, type DetourCheck, planDetourChecks } from './detours.ts';
+import { type Detour, type DetourCheck, type DetourVerdict, planDetourChecks } from './detours.ts';
 import { fieldValueComparisonKey } from './field-merge.ts';
 import {
   createAncestorWritePredicate,
@@ -55,7 +55,8 @@ export interface PushedRevision extends RevisionBodyAndAttachments {
   readonly named: readonly RevisionId[];
   /** See {@link findBorrowedRevisions}. */
   readonly borrowed: readonly RevisionId[];
-  readonly refusedDetours: DetourCheck['paths'];
+  /** Detours without a verdict count as allowed. */
+  readonly verdicts: readonly (readonly [Detour['path'], DetourVerdict])[];
 }
 
 export interface PushedRevisionReview {
@@ -68,7 +69,7 @@ export interface PushedRevisionReview {
   readonly overwritten: readonly ResolvableLeaf[];
   /** The field versions as far as they agree with the change from `base`. */
   readonly fieldVersions: string | undefined;
-  /** The review holds only if the function accepts all of these. Otherwise it is repeated with `refusedDetours`. */
+  /** The review holds only if the function accepts all of these. Otherwise it is repeated with `verdicts`. */
   readonly detours: readonly DetourCheck[];
 }
 
@@ -112,12 +113,13 @@ export function reviewPushedRevision(pushed: PushedRevision, given: LeafMergeInp
   const { borrowed, named, parent } = pushed;
   const own = versionedPushedRevision(pushed, history);
   const live = leaves.filter(({ deleted, revision }) => !deleted && isLeafRevision(history.graph, revision));
-  const others = live.map((leaf) => ({
-    ...leaf,
-    ...(versionedSide(history, leaf) ?? unversioned(mergeableFieldsOf(leaf))),
-  }));
+  const versionLeaves = () =>
+    live.map((leaf) => ({
+      ...leaf,
+      ...(versionedSide(history, leaf) ?? unversioned(mergeableFieldsOf(leaf))),
+    }));
   const parents = parent === undefined ? [] : [...new Set([parent, ...named])];
-  const context = withRebuiltParents(given, parents, [{ ...pushed, ...own }, ...others]);
+  const context = withRebuiltParents(given, parents, () => [{ ...pushed, ...own }, ...versionLeaves()]);
   const stored = context.leaves.find(({ revision }) => revision === parent);
   let merged = stored === undefined || stored.deleted ? [] : [...new Set([...parents, ...borrowed])];
   let sides = sidesAfterMerge(merged, parents, context);
@@ -147,10 +149,14 @@ export function reviewPushedRevision(pushed: PushedRevision, given: LeafMergeInp
     (side) => versionedSide(history, side, own.vector) ?? [],
   );
   const isComparable = bases.length > 0 && bases[0]!.vector.origin === own.vector.origin;
-  const refused = new Set(pushed.refusedDetours.map((path) => JSON.stringify(path)));
+  const verdicts = new Map(pushed.verdicts.map(([path, verdict]) => [JSON.stringify(path), verdict]));
   const detours: Detour[] = [];
-  const allowsDetour = (detour: Detour) => !refused.has(JSON.stringify(detour.path)) && detours.push(detour) > 0;
-  const checked = checkPushedFieldVersions(own, isComparable ? bases : [unversioned(undefined)], others, allowsDetour);
+  const judge = (detour: Detour) => {
+    detours.push(detour);
+    return verdicts.get(JSON.stringify(detour.path)) ?? 'allowed';
+  };
+  const others = versionLeaves();
+  const checked = checkPushedFieldVersions(own, isComparable ? bases : [unversioned(undefined)], others, judge);
   // Without a base, nothing tells which fields the sender has changed since his ancestors.
   const isBlind = !isComparable && pushedAncestorsOf(pushed).some((each) => findRevisionGraphNode(history.graph, each));
   return {
@@ -165,14 +171,14 @@ export function reviewPushedRevision(pushed: PushedRevision, given: LeafMergeInp
 function withRebuiltParents(
   { history, leaves, rule }: LeafMergeInput,
   parents: readonly RevisionId[],
-  known: Parameters<typeof contentOfOutline>[2],
+  readKnown: () => Parameters<typeof contentOfOutline>[2],
 ): LeafMergeInput {
-  const rebuilt = parents
-    .filter((parent) => !leaves.some(({ revision }) => revision === parent))
-    .map((revision) => {
-      const { deleted } = findRevisionGraphNode(history.graph, revision)!;
-      return { ...contentOfOutline(history, revision, known), revision, deleted, stamp: undefined };
-    });
+  const compacted = parents.filter((parent) => !leaves.some(({ revision }) => revision === parent));
+  const known = compacted.length > 0 ? readKnown() : [];
+  const rebuilt = compacted.map((revision) => {
+    const { deleted } = findRevisionGraphNode(history.graph, revision)!;
+    return { ...contentOfOutline(history, revision, known), revision, deleted, stamp: undefined };
+  });
   const contentOf = (each: RevisionId) => rebuilt.find(({ revision }) => revision === each) ?? history.contentOf(each);
   return { rule, leaves: [...leaves, ...rebuilt], history: { ...history, contentOf } };
 }
