@@ -110,9 +110,10 @@ it('keeps a document that a device created again with its first value, beside an
 });
 
 it.each([
-  { what: 'known defect:', settings: {}, mark: knownDefect },
-  { what: 'with `fields`', settings: { fields: { votes: 'counter' } as const }, mark: holds },
-])('$what keeps the last value of a new device that has created the same document', async ({ mark, settings }) => {
+  { settings: {}, turns: [1, 0] },
+  { settings: {}, turns: [1, 3, 4, 5, 0] },
+  { settings: { fields: { votes: 'counter' } as const }, turns: [1, 0] },
+])('keeps the last value of a new device that has created the same document: %j', async ({ settings, turns }) => {
   const { world, values } = await openNotes({ strategy: 'multi-leader', resolver: 'merge', ...settings });
   const [ann, ben] = [world.phone('notes'), world.phone('notes')];
   await ben.offline(async () => {
@@ -120,9 +121,8 @@ it.each([
     await ann.notes.sent();
     await ann.notes.update('job', patch({ n: 2 }));
     await ann.notes.sent();
-    for (const n of [1, 0]) await ben.notes.update('job', patch({ n }));
+    for (const n of turns) await ben.notes.update('job', patch({ n }));
   });
   await ben.notes.synced();
-  const kept = await values();
-  mark(() => expect(kept).toContain(0));
+  expect((await values()).sort()).toEqual([0, 2]);
 });

@@ -31,6 +31,8 @@ export interface DeviceEdit {
   readonly formerRev?: RevisionId | undefined;
   /** See upgraded-parents.ts. */
   readonly isUpgrade?: boolean;
+  /** See returned-values.ts. */
+  readonly rewritten?: readonly (readonly string[])[];
 }
 
 export interface DeviceEditResult {

@@ -13,11 +13,13 @@ import { setFormerTalliesApart } from './former-tallies.ts';
 import { deviceHistoryReaderOf, toResolvableLeaf } from './history-reader.ts';
 import { findOverwrittenSides, seenWithOverwrittenValues, seenWithOwnValues, withValuesOf } from './own-values.ts';
 import { applySaveCall } from './repeated-saves.ts';
+import { recordReturnedValues } from './returned-values.ts';
 import { redoUnruledEdits } from './unruled-edits.ts';
 import { withUpgradedParents } from './upgraded-parents.ts';
 
 export interface FieldMerger {
   readonly redo: typeof redoUnruledEdits;
+  readonly recordReturned: typeof recordReturnedValues;
   readonly upgrade: typeof withUpgradedParents;
   readonly setApart: typeof setFormerTalliesApart;
   readonly overwrittenSides: typeof findOverwrittenSides;
@@ -41,6 +43,7 @@ export function createFieldMerger(writer?: string): FieldMerger {
   const runs = writer === undefined ? undefined : new FieldWriteIdAllocator(writer);
   return {
     redo: redoUnruledEdits,
+    recordReturned: recordReturnedValues,
     upgrade: withUpgradedParents,
     setApart: setFormerTalliesApart,
     overwrittenSides: findOverwrittenSides,
@@ -50,10 +53,12 @@ export function createFieldMerger(writer?: string): FieldMerger {
     save: applySaveCall,
     mergeSave,
     resolveConflict: resolveDeviceConflict,
-    fieldVersionsOf(entry, graph, [revision, { isUpgrade, parents, replaces }], context) {
+    fieldVersionsOf(entry, graph, [revision, { isUpgrade, parents, replaces, rewritten }], context) {
       const { digest } = context;
       // Only an edit with several parents has an id that another device may make, too.
-      const author = isUpgrade ? { digest, isUpgrade } : { digest, runs, replaces, isRepeatable: parents.length > 1 };
+      const author = isUpgrade
+        ? { digest, isUpgrade }
+        : { digest, runs, replaces, rewritten, isRepeatable: parents.length > 1 };
       return fieldVersionsForLocalEdit(deviceHistoryReaderOf(entry, graph, context), revision, author);
     },
   };

@@ -21,7 +21,10 @@ export function applyOwnEdit(
   given: DeviceEdit,
   context: DeviceWriteContext,
 ): DeviceEditResult {
-  const [entry, edit] = context.merger?.upgrade(stored, given, context) ?? [stored, given];
+  const [entry, edit] = context.merger?.upgrade(context.merger.recordReturned(stored, context), given, context) ?? [
+    stored,
+    given,
+  ];
   const { deleted, parents } = edit;
   const parent = findRevisionInDeviceEntry(entry, parents[0]);
   const changes = parent && !deleted ? listChangedFields(JSON.parse(parent.body), JSON.parse(edit.body)) : [];

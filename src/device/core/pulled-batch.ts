@@ -73,9 +73,11 @@ export function replicaChangeFromPull(
     const versions = entry.versions.map((each) => ({ ...each, isOwn: unsent?.includes(each.rev) }));
     changed.set(id, { ...entry, unsent, versions });
   }
-  for (const [id, entry] of fields && pulled.mayRedo ? pages.pending : []) {
-    const redone = context.merger?.redo(changed.get(id) ?? entry, context);
-    if (redone) changed.set(id, redone);
+  for (const [id, stored] of context.rule ? pages.pending : []) {
+    const entry = changed.get(id) ?? stored;
+    const ruled =
+      (pulled.mayRedo && context.merger?.redo(entry, context)) || context.merger?.recordReturned(entry, context);
+    if (ruled && ruled !== entry) changed.set(id, ruled);
   }
   for (const [id, stored] of isAnother && fields ? pages.entries : []) {
     const entry = changed.get(id) ?? stored;

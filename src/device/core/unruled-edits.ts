@@ -17,6 +17,7 @@ import {
   replaceDeviceEntryGraph,
 } from './document-entry.ts';
 import { applyOwnEdit } from './own-edits.ts';
+import { findReturnedFields } from './returned-values.ts';
 
 /** Undefined when the entry stays as it is. */
 export function redoUnruledEdits(
@@ -31,6 +32,11 @@ export function redoUnruledEdits(
   const own = new Set(unsent);
   const rest = buildRevisionGraph(graph.nodes.filter(({ revision }) => !own.has(revision)));
   const { attachments, body, draft, ms = context.ms, rev: formerRev } = last;
-  const edit = { parents, body, attachments, draft, formerRev };
+  const rewritten = findReturnedFields(
+    entry,
+    graph.nodes.filter(({ revision }) => own.has(revision)),
+    context,
+  );
+  const edit = { parents, body, attachments, draft, formerRev, rewritten };
   return applyOwnEdit(replaceDeviceEntryGraph(entry, rest), edit, { ...context, ms }).entry;
 }

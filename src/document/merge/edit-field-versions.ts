@@ -89,6 +89,8 @@ export interface FieldWriteIdOptions {
   readonly follows?: RevisionId | undefined;
   /** The edit gives the document a new shape. Its differences are nobody's changes, and are not counted or dated. */
   readonly isUpgrade?: boolean | undefined;
+  /** The paths of fields that count as written although they have the values of the parent. */
+  readonly rewritten?: readonly (readonly string[])[] | undefined;
 }
 
 interface EditContext extends FieldWriteIdOptions {
@@ -104,12 +106,28 @@ export function computeEditFieldVersions(
   value: JsonObject,
   author: FieldWriteIdOptions,
 ): FieldVersions {
-  const { digest, replaces } = author;
+  const { digest, replaces, rewritten = [] } = author;
   const replaced = replaces && writeIdOfRevision(replaces, digest);
   const context = { ...author, writeId: writeIdOfRevision(revision, digest), replaced, writes: 0 };
   const fields = subfieldVectorsAfterEdit(parents, value, '', context);
   const sources = parents.map(({ vector }) => vector);
-  return { ...buildObjectVersionVector(emptyVersionVector, sources, value, fields), origin: sources[0]!.origin };
+  let vector = buildObjectVersionVector(emptyVersionVector, sources, value, fields);
+  for (const path of rewritten) vector = withWriteAt({ ...parents[0]!, value, vector }, path, context.writeId);
+  return { ...vector, origin: sources[0]!.origin };
+}
+
+/** Adds a write of a field, and of each object on its path. */
+function withWriteAt(
+  object: VersionedField,
+  [name, ...rest]: readonly string[],
+  writeId: FieldWriteId,
+): FieldVersionVector {
+  if (name === undefined) return object.vector;
+  const inner = withWriteAt(versionedSubfieldOf(object, name), rest, writeId);
+  const isWritten = inner.heads.some((head) => head.startsWith(writeId));
+  const past = truncateFieldWriteHistory(listVersionVectorWriteIds(inner));
+  const written = isWritten ? inner : { ...inner, heads: [writeId], past };
+  return { ...object.vector, members: { ...object.vector.members, [name]: written } };
 }
 
 function subfieldVectorsAfterEdit(

@@ -233,9 +233,7 @@ describe('the model of a task', () => {
     const revisionOf = (_rev: string) => ({ _id: 'task', _rev, state: _rev.split('-')[1] as Turn['state'] });
     const turns = story.map((turn) => {
       const [read, made] = turn.split(' ').map(revisionOf);
-      const write = Object.assign(documents.begin('change', read!._rev ? read! : { _id: 'task' }), {
-        isOfDevice: true,
-      });
+      const write = documents.begin('change', read!._rev ? read! : { _id: 'task' });
       documents.end(write, 'acknowledged');
       return { write, state: made!.state, rev: made!._rev };
     });
@@ -255,10 +253,9 @@ describe('the model of a task', () => {
     expect(() => judge([...story, '1-open 2-done-b'], ['3-open'])).toThrow(loss);
   });
 
-  it('excuses a return to the first state only after two equal creations', () => {
+  it('notices a lost return to the first state after two equal creations', () => {
     const story = [' 1-open', '1-open 2-deleted', '1-open 2-done', '2-done 3-open'];
-    expect(judge([' 1-open', ...story], [])).toEqual(['an equal edit was replaced']);
-    expect(() => judge(story, [])).toThrow(loss);
+    expect(() => judge([' 1-open', ...story], [])).toThrow(loss);
   });
 });
 

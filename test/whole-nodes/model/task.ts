@@ -41,17 +41,8 @@ export function judgeTask(documents: Documents, turns: readonly Turn[], live: re
 function excuseOf(documents: Documents, { rev, state, write }: Turn, others: readonly Turn[]): Excuse | undefined {
   // Somebody had replaced this very revision before the turn made it.
   const hasReplacedTwin = others.some((other) => other.write.read._rev === rev);
-  // A new device records no field versions. So a turn that returns to the first state counts as the creation, which had a twin.
-  const first = write.isOfDevice ? creationBefore(write, others) : undefined;
-  const isBackAtTwin = first?.state === state && others.some((other) => other !== first && other.rev === first.rev);
-  if ((hasReplacedTwin || isBackAtTwin) && !documents.hasFields) return 'an equal edit was replaced';
+  if (hasReplacedTwin && !documents.hasFields) return 'an equal edit was replaced';
   const rivals = others.filter((other) => other.state !== state).map((other) => other.write);
   const isOverruled = rivals.some((rival) => !mustKnow(rival, write) && documents.mayOverrule(rival, write));
   return isOverruled ? 'a concurrent write won' : undefined;
-}
-
-/** The creation from which only turns on devices lead to this write. */
-function creationBefore({ read }: Write, turns: readonly Turn[]): Turn | undefined {
-  const previous = turns.find(({ rev, write }) => rev !== undefined && rev === read._rev && write.isOfDevice);
-  return previous?.write.read._rev === undefined ? previous : creationBefore(previous.write, turns);
 }

@@ -1,0 +1,88 @@
+/**
+ * Finds the fields that a person changed and changed back while the device recorded no field versions: it had not heard of the rule,
+ * or could not load field-merger.ts, with which this comes. A node compares such an edit with its base, would miss these writes, and
+ * would let a concurrent value replace them. The entry's `ownWrites` still know them.
+ */
+
+import type { RevisionId } from '../../document/graph/revision.ts';
+import {
+  findRevisionGraphNode,
+  type RevisionGraph,
+  type RevisionGraphNode,
+} from '../../document/graph/revision-graph.ts';
+import { ownFieldIfJsonObject } from '../../document/json/json-values.ts';
+import { encodeFieldVersions, initialFieldVersions } from '../../document/merge/field-versions.ts';
+import { fieldVersionsForLocalEdit } from '../../document/merge/recorded-field-versions.ts';
+import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
+import {
+  type DeviceDocumentEntry,
+  type DeviceDocumentVersion,
+  type DeviceWriteContext,
+  findRevisionInDeviceEntry,
+} from './document-entry.ts';
+import { deviceHistoryReaderOf } from './history-reader.ts';
+import { hashOfFieldValue } from './own-edits.ts';
+
+/** Gives field versions to the unsent sides that have such fields. The revisions stay as they are, so a node may have them already. */
+export function recordReturnedValues(entry: DeviceDocumentEntry, context: DeviceWriteContext): DeviceDocumentEntry {
+  const { sides, unsent = [] } = entry;
+  if (!context.rule || unsent.length < 2) return entry;
+  const versions = entry.versions.map((version, at) => {
+    const marks = at < sides && !version.marks && fieldVersionsOfSide(entry, version, context);
+    return marks ? { ...version, marks } : version;
+  });
+  return versions.some((version, at) => version !== entry.versions[at]) ? { ...entry, versions } : entry;
+}
+
+/** @param edits in a row, the latest first */
+export function findReturnedFields(
+  entry: DeviceDocumentEntry,
+  edits: readonly RevisionGraphNode[],
+  context: DeviceWriteContext,
+): string[][] {
+  const own = new Set(edits.map(({ revision }) => revision));
+  const base = findRevisionInDeviceEntry(entry, edits.at(-1)?.parents[0]);
+  const fields: unknown = base && JSON.parse(base.body);
+  return (entry.ownWrites ?? []).flatMap(([text, { after, before, rev }]) => {
+    const path: string[] = JSON.parse(`[${text}]`);
+    // Only a base that was created here may be gone. The own writes then began with it.
+    const first = base ? hashOfFieldValue(path.reduce(ownFieldIfJsonObject, fields), context) : before;
+    return own.has(rev) && after === first ? [path] : [];
+  });
+}
+
+/** Undefined when the difference from its base shows all its writes. */
+function fieldVersionsOfSide(
+  entry: DeviceDocumentEntry,
+  { rev }: DeviceDocumentVersion,
+  context: DeviceWriteContext,
+): string | undefined {
+  const graph = parseRevisionHistory(entry.history);
+  const edits = unversionedEditsUpTo(entry, graph, rev);
+  const rewritten = findReturnedFields(entry, edits, context);
+  if (rewritten.length === 0 && !edits.some(({ deleted }) => deleted)) return undefined;
+  const { digest } = context;
+  // Under `fields`, the node adds tallies and times, as for each edit that was made without the rules.
+  const history = deviceHistoryReaderOf(entry, graph, { digest });
+  // The field versions must begin at a revision that the node has.
+  const [base] = edits.at(-1)!.parents;
+  const fieldVersionsOf = (each: RevisionId) =>
+    history.fieldVersionsOf(each) ??
+    (each === base ? encodeFieldVersions(initialFieldVersions(base, digest)) : undefined);
+  return fieldVersionsForLocalEdit({ ...history, fieldVersionsOf }, rev, { digest, rewritten });
+}
+
+function unversionedEditsUpTo(entry: DeviceDocumentEntry, graph: RevisionGraph, last: RevisionId): RevisionGraphNode[] {
+  const unsent = new Set(entry.unsent);
+  const edits: RevisionGraphNode[] = [];
+  let node = findRevisionGraphNode(graph, last);
+  while (
+    node?.parents.length === 1 &&
+    unsent.has(node.revision) &&
+    !findRevisionInDeviceEntry(entry, node.revision)?.marks
+  ) {
+    edits.push(node);
+    node = findRevisionGraphNode(graph, node.parents[0]!);
+  }
+  return edits;
+}
