@@ -63,7 +63,7 @@ function withHistoriesCutAs(full: string, merged: string): string {
 
 /** A point refers to contents in the bucket, and a full backup has their bytes. So the bytes of each leaf become one digest. */
 async function comparable({ bucket }: World, name: string, lines: readonly string[]): Promise<string> {
-  const options = { buckets: new AttachmentBucketReader(() => bucket.store), ids: undefined };
+  const options = { buckets: new AttachmentBucketReader(() => bucket.withDeletedObjects), ids: undefined };
   const parts: (string | ReturnType<typeof createHash>)[] = [];
   for await (const line of withBucketContentsInline(name, ReadableStream.from(lines), options)) {
     const last = parts.at(-1);

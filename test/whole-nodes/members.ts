@@ -40,7 +40,9 @@ export async function changeMembers(
       random.pick(world.cluster.members),
       ...words,
     );
-    return code === 0 || isDone(await kindsOfMembers(world))
+    // The list of a follower may lack the last promotion for a moment.
+    const wasPromoted = words[0] === 'promote' && said.includes(`${words[1]} is a voter already`);
+    return code === 0 || wasPromoted || isDone(await kindsOfMembers(world))
       ? undefined
       : `tercet node ${words.join(' ')} fails: ${said}`;
   });

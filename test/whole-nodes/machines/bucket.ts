@@ -22,17 +22,33 @@ export class Bucket {
   readonly faults = new Set<BucketFault>();
   /** The machines that have tried to put or delete an object. */
   readonly writers = new Set<string>();
+  readonly #deleted: ObjectStore;
   readonly #time: HeldTime;
   readonly #random: SeededRandom;
 
   constructor(directory: string, time: HeldTime, random: SeededRandom) {
     this.store = createDirectoryObjectStore(join(directory, 'bucket'));
+    this.#deleted = createDirectoryObjectStore(join(directory, 'deleted-objects'));
     this.#time = time;
     this.#random = random;
   }
 
   get location(): string {
     return this.store.location;
+  }
+
+  /** For points in memory, which no sweep can see and so cannot spare. */
+  get withDeletedObjects(): ObjectStore {
+    return {
+      ...this.store,
+      get: async (...request) => (await this.store.get(...request)) ?? this.#deleted.get(...request),
+    };
+  }
+
+  async #delete(name: string): Promise<void> {
+    const bytes = await this.store.get(name);
+    if (bytes) await this.#deleted.put(name, bytes);
+    await this.store.delete(name);
   }
 
   /** The store as one process of a machine reaches it, until that process ends. */
@@ -56,7 +72,7 @@ export class Bucket {
       location: store.location,
       put: (name, bytes, options) => write(() => store.put(name, bytes), options),
       get: (name, options) => request(() => store.get(name, options), options),
-      delete: (name, options) => write(() => store.delete(name), options),
+      delete: (name, options) => write(() => this.#delete(name), options),
       async *list(prefix, options) {
         yield* await request(async () => store.list(prefix, options), options);
       },

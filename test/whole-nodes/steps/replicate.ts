@@ -57,7 +57,7 @@ export const step: Step = {
       target: way === 'by a push' ? proxy.urlOf(name) : name,
       continuous: true,
       // The validation function would refuse the admin's replication.
-      selector: { _id: { $gt: 'a' } },
+      selector: { $not: { _id: { $beginsWith: '_design/' } } },
     };
     await world.insist('admin', `PUT /_replicator/${name}`, replication, 409);
     world.say(`${name} follows ${database.name} ${way}, and its proxy has ${JSON.stringify(proxy.rules)}`);
