@@ -486,6 +486,14 @@ describe('a value that a person changes offline and changes back', () => {
     },
   );
 
+  it('loses to a later value under `latest`, also if the function refuses the made-up one', async () => {
+    const { ann, ben, sides } = await (await Board.open('multi-leader', { '*': 'latest' }, schema)).card();
+    await ben.edit({ col: 'done' }).edit({ col: 'todo' }).push();
+    // Each edit is later than its parent, so three are later than two even within a millisecond.
+    await ann.edit({ a: 1 }).edit({ a: 0 }).edit({ col: 'doing' }).push();
+    expect(valuesOf(await sides(), 'col')).toEqual(['doing']);
+  });
+
   it('keeps a document that somebody deletes meanwhile', async () => {
     const { ann, ben, sides } = await (await Board.open('multi-leader', fields)).card();
     await ann.remove().push();

@@ -11,10 +11,12 @@ import type { RevisionId } from '../../document/graph/revision.ts';
 import { isLeafRevision } from '../../document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
 import type { MultiParentRevision } from '../../document/merge/conflict-resolution.ts';
+import { decodeFieldVersions } from '../../document/merge/field-versions.ts';
 import { mergeConflictingLeaves } from '../../document/merge/merge-leaves.ts';
 import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import {
   type DeviceDocumentEntry,
+  type DeviceDocumentVersion,
   type DeviceWriteContext,
   deviceEntryLiveLeaves,
   findRevisionInDeviceEntry,
@@ -24,13 +26,17 @@ import { addUnsentRevision, decodeUtf8 } from './edits.ts';
 import { deviceHistoryReaderOf, toResolvableLeaf } from './history-reader.ts';
 
 export function resolveDeviceConflict(entry: DeviceDocumentEntry, context: DeviceWriteContext): DeviceDocumentEntry {
-  const { digest, merger, rule } = context;
+  const { digest, merger, rule, rules } = context;
   const sides = deviceEntryLiveLeaves(entry);
   // Where nodes merge nothing, only this device can end a late merge of the sides that it has deleted.
   const deletions = entry.versions.filter(({ endsAll, isOwn }) => endsAll && isOwn && sides.length > 0);
   const isConcerned = entry.isParty || [...sides, ...deletions].some(({ isOwn }) => isOwn);
   if (!rule || !merger || sides.length + deletions.length < 2 || !isConcerned) return entry;
   if (entry.keptApart === liveLeavesKeyOf(entry)) return entry;
+  // Only a node can give tallies to field versions that were made without the rules, because it has those of their ancestors.
+  const lacksTallies = ({ marks, rev }: DeviceDocumentVersion) =>
+    marks && entry.unsent?.includes(rev) && !decodeFieldVersions(marks)?.times;
+  if (rules && sides.some(lacksTallies)) return entry;
   const history = deviceHistoryReaderOf(entry, parseRevisionHistory(entry.history), context);
   const tombstones = deletions
     .filter(({ rev }) => isLeafRevision(history.graph, rev))

@@ -10,6 +10,7 @@ import {
 } from '../../document/graph/revision-graph.ts';
 import { canonicalJson } from '../../document/json/canonical-json.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
+import type { KnownWrite } from '../../document/merge/edit-field-versions.ts';
 import { revisionDigestUnderRules } from '../../document/merge/field-rule-flags.ts';
 import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import {
@@ -32,7 +33,7 @@ export interface DeviceEdit {
   /** See upgraded-parents.ts. */
   readonly isUpgrade?: boolean;
   /** See returned-values.ts. */
-  readonly rewritten?: readonly (readonly string[])[];
+  readonly knownWrites?: readonly KnownWrite[];
 }
 
 export interface DeviceEditResult {

@@ -53,12 +53,12 @@ export function createFieldMerger(writer?: string): FieldMerger {
     save: applySaveCall,
     mergeSave,
     resolveConflict: resolveDeviceConflict,
-    fieldVersionsOf(entry, graph, [revision, { isUpgrade, parents, replaces, rewritten }], context) {
+    fieldVersionsOf(entry, graph, [revision, { isUpgrade, parents, replaces, knownWrites }], context) {
       const { digest } = context;
       // Only an edit with several parents has an id that another device may make, too.
       const author = isUpgrade
         ? { digest, isUpgrade }
-        : { digest, runs, replaces, rewritten, isRepeatable: parents.length > 1 };
+        : { digest, runs, replaces, knownWrites, isRepeatable: parents.length > 1 };
       return fieldVersionsForLocalEdit(deviceHistoryReaderOf(entry, graph, context), revision, author);
     },
   };

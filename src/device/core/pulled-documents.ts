@@ -123,7 +123,7 @@ export function mergeDeviceDocumentEntries(
     // Nodes may have had these revisions, so they must not be made again on top of a deletion.
     cut: entry.cut && 1,
     versions: [...other.versions, ...entry.versions],
-    ownWrites: entry.ownWrites ?? other.ownWrites,
+    ownWrites: other.ownWrites ? [...new Map([...other.ownWrites, ...(entry.ownWrites ?? [])])] : entry.ownWrites,
     unsent: [...(entry.unsent ?? []), ...(other.unsent?.filter(isNew) ?? [])],
     refused: [...(entry.refused ?? []), ...(other.refused?.filter(({ rev }) => isNew(rev)) ?? [])],
   };

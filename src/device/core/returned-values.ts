@@ -10,7 +10,8 @@ import {
   type RevisionGraph,
   type RevisionGraphNode,
 } from '../../document/graph/revision-graph.ts';
-import { ownFieldIfJsonObject } from '../../document/json/json-values.ts';
+import { isJsonObject, ownFieldIfJsonObject } from '../../document/json/json-values.ts';
+import type { KnownWrite } from '../../document/merge/edit-field-versions.ts';
 import { encodeFieldVersions, initialFieldVersions } from '../../document/merge/field-versions.ts';
 import { fieldVersionsForLocalEdit } from '../../document/merge/recorded-field-versions.ts';
 import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
@@ -34,20 +35,28 @@ export function recordReturnedValues(entry: DeviceDocumentEntry, context: Device
   return versions.some((version, at) => version !== entry.versions[at]) ? { ...entry, versions } : entry;
 }
 
+interface OwnWrite extends KnownWrite {
+  /** A comparison with the base of the edits may miss it. */
+  readonly isHidden: boolean;
+}
+
 /** @param edits in a row, the latest first */
-export function findReturnedFields(
+export function ownWritesIn(
   entry: DeviceDocumentEntry,
   edits: readonly RevisionGraphNode[],
   context: DeviceWriteContext,
-): string[][] {
+): OwnWrite[] {
   const own = new Set(edits.map(({ revision }) => revision));
   const base = findRevisionInDeviceEntry(entry, edits.at(-1)?.parents[0]);
   const fields: unknown = base && JSON.parse(base.body);
   return (entry.ownWrites ?? []).flatMap(([text, { after, before, rev }]) => {
+    if (!own.has(rev)) return [];
     const path: string[] = JSON.parse(`[${text}]`);
+    const first = path.reduce(ownFieldIfJsonObject, fields);
     // Only a base that was created here may be gone. The own writes then began with it.
-    const first = base ? hashOfFieldValue(path.reduce(ownFieldIfJsonObject, fields), context) : before;
-    return own.has(rev) && after === first ? [path] : [];
+    const hasReturned = after === (base ? hashOfFieldValue(first, context) : before);
+    // An object that was replaced as a whole may have got some of its values back.
+    return { path, ancestor: rev, isHidden: hasReturned || isJsonObject(first) };
   });
 }
 
@@ -59,8 +68,8 @@ function fieldVersionsOfSide(
 ): string | undefined {
   const graph = parseRevisionHistory(entry.history);
   const edits = unversionedEditsUpTo(entry, graph, rev);
-  const rewritten = findReturnedFields(entry, edits, context);
-  if (rewritten.length === 0 && !edits.some(({ deleted }) => deleted)) return undefined;
+  const knownWrites = ownWritesIn(entry, edits, context);
+  if (!knownWrites.some(({ isHidden }) => isHidden) && !edits.some(({ deleted }) => deleted)) return undefined;
   const { digest } = context;
   // Under `fields`, the node adds tallies and times, as for each edit that was made without the rules.
   const history = deviceHistoryReaderOf(entry, graph, { digest });
@@ -69,7 +78,7 @@ function fieldVersionsOfSide(
   const fieldVersionsOf = (each: RevisionId) =>
     history.fieldVersionsOf(each) ??
     (each === base ? encodeFieldVersions(initialFieldVersions(base, digest)) : undefined);
-  return fieldVersionsForLocalEdit({ ...history, fieldVersionsOf }, rev, { digest, rewritten });
+  return fieldVersionsForLocalEdit({ ...history, fieldVersionsOf }, rev, { digest, knownWrites });
 }
 
 function unversionedEditsUpTo(entry: DeviceDocumentEntry, graph: RevisionGraph, last: RevisionId): RevisionGraphNode[] {

@@ -17,7 +17,7 @@ import {
   replaceDeviceEntryGraph,
 } from './document-entry.ts';
 import { applyOwnEdit } from './own-edits.ts';
-import { findReturnedFields } from './returned-values.ts';
+import { ownWritesIn } from './returned-values.ts';
 
 /** Undefined when the entry stays as it is. */
 export function redoUnruledEdits(
@@ -32,11 +32,8 @@ export function redoUnruledEdits(
   const own = new Set(unsent);
   const rest = buildRevisionGraph(graph.nodes.filter(({ revision }) => !own.has(revision)));
   const { attachments, body, draft, ms = context.ms, rev: formerRev } = last;
-  const rewritten = findReturnedFields(
-    entry,
-    graph.nodes.filter(({ revision }) => own.has(revision)),
-    context,
-  );
-  const edit = { parents, body, attachments, draft, formerRev, rewritten };
+  const edits = graph.nodes.filter(({ revision }) => own.has(revision));
+  const knownWrites = ownWritesIn(entry, edits, context).flatMap(({ isHidden, path }) => (isHidden ? { path } : []));
+  const edit = { parents, body, attachments, draft, formerRev, knownWrites };
   return applyOwnEdit(replaceDeviceEntryGraph(entry, rest), edit, { ...context, ms }).entry;
 }

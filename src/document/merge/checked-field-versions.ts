@@ -18,14 +18,13 @@ import {
   encodeFieldVersions,
   type FieldVersions,
   type FieldVersionVector,
-  listVersionVectorWriteIds,
-  truncateFieldWriteHistory,
   type VersionedField,
   versionedFieldNamesOf,
   versionedSubfieldOf,
 } from './field-versions.ts';
 import { asTalliedSide, findDetour } from './pushed-tallies.ts';
-import { asUnverifiedWrite, joinWriteTimes, withWriteTimes } from './write-times.ts';
+import { withUnverifiedWrites } from './unverified-writes.ts';
+import { joinWriteTimes, withWriteTimes } from './write-times.ts';
 
 type VersionedDocument = VersionedField<FieldVersions>;
 
@@ -93,16 +92,7 @@ function checkField(
   return { write, vector: buildObjectVersionVector(acceptedVectorOf(field, base, write), [source], value, fields) };
 }
 
-/** An unverified write has seen only the base and the sender's own revisions, so it replaces no value of anybody else. */
-function acceptedVectorOf(
-  field: VersionedField,
-  base: VersionedField,
-  write: CheckedField['write'],
-): FieldVersionVector {
+function acceptedVectorOf(field: VersionedField, base: VersionedField, write: CheckedField['write']) {
   if (write === 'allowed') return field.vector;
-  const head = write === 'unverified' && field.vector.heads.find(field.descendsFrom);
-  if (!head) return base.vector;
-  const earlier = field.vector.past.filter(field.descendsFrom).map(asUnverifiedWrite);
-  const past = truncateFieldWriteHistory([...earlier, ...listVersionVectorWriteIds(base.vector)]);
-  return { ...base.vector, heads: [asUnverifiedWrite(head)], past };
+  return write === 'unverified' ? withUnverifiedWrites(base.vector, field) : base.vector;
 }

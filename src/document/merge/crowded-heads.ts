@@ -11,6 +11,7 @@ import {
   generationOfWrite,
   truncateFieldWriteHistory,
 } from './field-versions.ts';
+import { asUnverifiedWrite, isUnverifiedWrite } from './unverified-writes.ts';
 import { latestWriteTime } from './write-times.ts';
 
 const headsMax = 32;
@@ -28,5 +29,6 @@ export function withFewHeads<Of extends FieldVersionVector>(
   const head = `${generationOfWrite(heads[0]!)}-${digestOfString(heads.join(), digest).slice(0, 10)}`;
   const ms = latestWriteTime(heads, times);
   if (ms !== undefined) times.set(head, ms);
-  return { ...vector, members, heads: [head], past: truncateFieldWriteHistory([...heads, ...past]) };
+  const joint = heads.some(isUnverifiedWrite) ? asUnverifiedWrite(head) : head;
+  return { ...vector, members, heads: [joint], past: truncateFieldWriteHistory([...heads, ...past]) };
 }

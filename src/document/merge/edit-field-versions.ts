@@ -77,6 +77,12 @@ export class FieldWriteIdAllocator {
   }
 }
 
+export interface KnownWrite {
+  readonly path: readonly string[];
+  /** The ancestor that has made it. Undefined for the edit itself. */
+  readonly ancestor?: RevisionId;
+}
+
 export interface FieldWriteIdOptions {
   readonly digest: DigestFunction;
   /** Without runs, all replicas make the same field versions, but remember fewer writes. */
@@ -89,8 +95,8 @@ export interface FieldWriteIdOptions {
   readonly follows?: RevisionId | undefined;
   /** The edit gives the document a new shape. Its differences are nobody's changes, and are not counted or dated. */
   readonly isUpgrade?: boolean | undefined;
-  /** The paths of fields that count as written although they have the values of the parent. */
-  readonly rewritten?: readonly (readonly string[])[] | undefined;
+  /** Writes that the difference from the parent may not show, the oldest first. */
+  readonly knownWrites?: readonly KnownWrite[] | undefined;
 }
 
 interface EditContext extends FieldWriteIdOptions {
@@ -106,28 +112,28 @@ export function computeEditFieldVersions(
   value: JsonObject,
   author: FieldWriteIdOptions,
 ): FieldVersions {
-  const { digest, replaces, rewritten = [] } = author;
+  const { digest, replaces, knownWrites = [] } = author;
   const replaced = replaces && writeIdOfRevision(replaces, digest);
   const context = { ...author, writeId: writeIdOfRevision(revision, digest), replaced, writes: 0 };
   const fields = subfieldVectorsAfterEdit(parents, value, '', context);
   const sources = parents.map(({ vector }) => vector);
   let vector = buildObjectVersionVector(emptyVersionVector, sources, value, fields);
-  for (const path of rewritten) vector = withWriteAt({ ...parents[0]!, value, vector }, path, context.writeId);
+  for (const { ancestor = revision, path } of knownWrites)
+    vector = withWriteAt({ ...parents[0]!, value, vector }, path, writeIdOfRevision(ancestor, digest));
   return { ...vector, origin: sources[0]!.origin };
 }
 
-/** Adds a write of a field, and of each object on its path. */
-function withWriteAt(
-  object: VersionedField,
-  [name, ...rest]: readonly string[],
-  writeId: FieldWriteId,
-): FieldVersionVector {
-  if (name === undefined) return object.vector;
-  const inner = withWriteAt(versionedSubfieldOf(object, name), rest, writeId);
-  const isWritten = inner.heads.some((head) => head.startsWith(writeId));
-  const past = truncateFieldWriteHistory(listVersionVectorWriteIds(inner));
-  const written = isWritten ? inner : { ...inner, heads: [writeId], past };
-  return { ...object.vector, members: { ...object.vector.members, [name]: written } };
+/** Makes a write the last one of a field, of each object on its path, and of all fields inside it. */
+function withWriteAt(object: VersionedField, path: readonly string[], writeId: FieldWriteId): FieldVersionVector {
+  const names = path.length > 0 ? path.slice(0, 1) : [...versionedFieldNamesOf([object])];
+  if (names.length === 0) return object.vector;
+  const isOther = (each: FieldWriteId) => !each.startsWith(writeId);
+  const written = names.map((name) => {
+    const inner = withWriteAt(versionedSubfieldOf(object, name), path.slice(1), writeId);
+    const past = truncateFieldWriteHistory(listVersionVectorWriteIds(inner).filter(isOther));
+    return [name, inner.heads.every(isOther) ? { ...inner, heads: [writeId], past } : inner];
+  });
+  return { ...object.vector, members: { ...object.vector.members, ...Object.fromEntries(written) } };
 }
 
 function subfieldVectorsAfterEdit(

@@ -30,6 +30,7 @@ import {
   versionedSubfieldOf,
 } from './field-versions.ts';
 import { isTallyable, joinTallies, type TalliedSide, type TalliedValue } from './tallies.ts';
+import { isUnverifiedWrite } from './unverified-writes.ts';
 import { latestWriteTime, type WriteTimes } from './write-times.ts';
 
 /** The revisions in which a field has one value. All objects count as one value. */
@@ -134,7 +135,7 @@ function cumulativeKeyOf({ value, vector }: VersionedField): string {
   return [fieldValueComparisonKey(value), ...writes.sort()].join(' ');
 }
 
-/** Of the values whose times are known, the latest one stays. A text that people type together is never discarded. */
+/** Of the values whose times are known, the latest verified one replaces the earlier ones. A text that people type together is never discarded. */
 function latestFieldValues(
   groups: readonly RevisionsSharingFieldValue[],
   times: WriteTimes,
@@ -143,9 +144,9 @@ function latestFieldValues(
     const ms = isTextWithState(group.fields[0]!.value) ? undefined : latestWriteTime(group.vector.heads, times);
     return ms === undefined ? [] : [{ group, ms }];
   });
-  const [latest, ...earlier] = timed
-    .sort((a, b) => b.ms - a.ms || (a.group.key < b.group.key ? 1 : -1))
-    .map(({ group }) => group);
+  const ordered = timed.sort((a, b) => b.ms - a.ms || (a.group.key < b.group.key ? 1 : -1)).map(({ group }) => group);
+  const latest = ordered.find(({ vector }) => !vector.heads.some(isUnverifiedWrite));
+  const earlier = latest ? ordered.slice(ordered.indexOf(latest) + 1) : [];
   const replaced = earlier.map(({ vector }) => vector);
   return groups
     .filter((group) => !earlier.includes(group))

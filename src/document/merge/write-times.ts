@@ -24,21 +24,8 @@ export function timesAfterEdit(parents: readonly FieldVersions[], writeId: Field
   return ms === undefined ? times : times.set(writeId, [...times.values()].reduce(later, Math.floor(ms)));
 }
 
-/** No process begins a run with this, because their names are hexadecimal. It is part of the stored format. */
-const unverifiedRunPrefix = '~__';
-
-/**
- * Gives a write a run of its own, in which it has no time. So it conflicts with each concurrent value, also under `latest`.
- * The other writes of its revision keep their time.
- */
-export function asUnverifiedWrite(writeId: FieldWriteId): FieldWriteId {
-  const [revision] = splitFieldWriteId(writeId);
-  return revision + unverifiedRunPrefix + revision.split('-')[1];
-}
-
 /** The time of the last of these writes. Undefined when one of them has none. */
 export function latestWriteTime(writeIds: readonly FieldWriteId[], times: WriteTimes): number | undefined {
-  if (writeIds.some((writeId) => writeId.includes(unverifiedRunPrefix))) return undefined;
   const known = writeIds.flatMap((writeId) => times.get(splitFieldWriteId(writeId)[0]) ?? []);
   return known.length > 0 && known.length === writeIds.length ? known.reduce((a, b) => Math.max(a, b)) : undefined;
 }
