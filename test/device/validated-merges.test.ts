@@ -502,6 +502,20 @@ describe('a value that a person changes offline and changes back', () => {
   });
 });
 
+it('comes to rest when the node cannot confirm the version vectors that devices add to a conflict', async () => {
+  const board = await Board.open('multi-leader', undefined, '');
+  const [ann, ben] = [new Phone(board, 'restless', 'ann'), new Phone(board, 'restless', 'ben')];
+  // The node never gets the content of Ann's first revision.
+  await (await ann.create({ col: 'new' }).remove().push()).edit({ col: 'todo' }).push();
+  await ben.create({ col: 'doing' }).edit({ col: 'done' }).push();
+  const historyAfterSyncs = async () => {
+    for (const phone of [ann, ben, ann, ben]) await phone.sync();
+    return ben.entry.history;
+  };
+  expect(await historyAfterSyncs()).toBe(await historyAfterSyncs());
+  expect(valuesOf(ann.sides, 'col')).toEqual(['done', 'todo']);
+});
+
 it('judges an edit against a parent that the node has compacted', async () => {
   const board = await Board.open('multi-leader', fields);
   const [lawful, unlawful] = [await board.card(), await board.card()];

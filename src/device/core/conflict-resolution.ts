@@ -12,7 +12,7 @@ import { isLeafRevision } from '../../document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
 import type { MultiParentRevision } from '../../document/merge/conflict-resolution.ts';
 import { decodeFieldVersions } from '../../document/merge/field-versions.ts';
-import { mergeConflictingLeaves } from '../../document/merge/merge-leaves.ts';
+import { hasSameContent, mergeConflictingLeaves } from '../../document/merge/merge-leaves.ts';
 import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import {
   type DeviceDocumentEntry,
@@ -58,8 +58,19 @@ export function resolveDeviceConflict(entry: DeviceDocumentEntry, context: Devic
       leaves: [...some.map(toResolvableLeaf), ...tombstones],
     });
     let next = resolution.kind === 'ended' ? resolution.revisions.reduce(end, entry) : entry;
-    if (resolution.kind === 'merged') next = [resolution.revision, ...(resolution.further ?? [])].reduce(add, entry);
+    const made = resolution.kind === 'merged' ? [resolution.revision, ...(resolution.further ?? [])] : [];
+    if (made.some((merge) => isWorthPushing(entry, merge))) next = made.reduce(add, entry);
     if (next !== entry) return resolveDeviceConflict(next, context);
   }
   return entry;
+}
+
+/**
+ * A merge may give a side nothing but field versions. Under a validation function a node drops those that it cannot confirm, and devices
+ * would add them again forever. So only an own edit gets such a merge, and thus gets it once.
+ */
+function isWorthPushing(entry: DeviceDocumentEntry, merge: MultiParentRevision): boolean {
+  if (merge.deleted || merge.parents.length > 1) return true;
+  const side = findRevisionInDeviceEntry(entry, merge.parents[0]);
+  return side !== undefined && ((side.isOwn && !side.isMerge) || !hasSameContent(toResolvableLeaf(side), merge));
 }

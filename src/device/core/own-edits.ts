@@ -21,14 +21,12 @@ export function applyOwnEdit(
   given: DeviceEdit,
   context: DeviceWriteContext,
 ): DeviceEditResult {
-  const [entry, edit] = context.merger?.upgrade(context.merger.recordReturned(stored, context), given, context) ?? [
-    stored,
-    given,
-  ];
+  const { merger } = context;
+  const [entry, edit] = merger?.upgrade(merger.recordReturned(stored, context), given, context) ?? [stored, given];
   const { deleted, parents } = edit;
   const parent = findRevisionInDeviceEntry(entry, parents[0]);
   const changes = parent && !deleted ? listChangedFields(JSON.parse(parent.body), JSON.parse(edit.body)) : [];
-  const overwritten = (parents.length === 1 && context.merger?.overwrittenSides(entry, parent, changes, context)) || [];
+  const overwritten = (parents.length === 1 && merger?.overwrittenSides(entry, parent, changes, context)) || [];
   const ends = deleted ? parents.slice(1) : overwritten;
   const made = applyDeviceEdit(entry, { ...edit, parents: [...parents, ...overwritten] }, context);
   const writes = new Map(entry.ownWrites);
