@@ -91,6 +91,29 @@ it('leaves nothing in regions, on a fallback node, in hints, or on a node that w
     await requireErased(world, person.markers);
   }));
 
+it('leaves no tombstone with fields on a fallback node, after the owners have forgotten it', () => {
+  const prelude = async (world: World) => {
+    const { cluster, time } = world;
+    await world.insist('admin', 'PUT /notes', { replication: { strategy: 'leaderless' } });
+    await Operator.of(world).untilCalm();
+    const [away] = await ownersOf(world, 'notes');
+    await away!.stop();
+    await time.wait(3_000);
+    await world.insist('admin', 'PUT /notes/gone', { _deleted: true, secret: 'last-words' });
+    await cluster.start(away!);
+    await Operator.of(world).untilCalm();
+    time.jump(35 * 86_400_000);
+    await world.eventually('erased data is gone', async () => {
+      const holders = await findRemains(world, ['last-words']);
+      return holders.length === 1 ? undefined : `${holders.length} nodes have the tombstone`;
+    });
+    await world.insist('admin', 'POST /notes/_compact', {});
+    await passErasureTime(world);
+    await requireErased(world, ['last-words']);
+  };
+  return expectToHold({ seed: seeds.fourNodesInRegions, steps: [] }, { prelude });
+});
+
 it('leaves nothing with a witness and a learner, although the nodes restart meanwhile', () =>
   withPerson(seeds.threeNodes, async (world, person) => {
     const { cluster, time } = world;
