@@ -79,3 +79,12 @@ describe("a save from a screen without the person's own value", () => {
     expect(bodiesOf(saved(acknowledged(restored(written, first)), { mine: 2 }, first))).toEqual([{ n: 1, mine: 2 }]);
   });
 });
+
+it("shows the node's version if an own edit is due again, whose content later edits of others have displaced", () => {
+  const mine = saved(first, { mine: 1 });
+  let entry = acknowledged(mine);
+  for (const n of [1, 2, 3]) entry = pulled(entry, saved(atNode(entry), { n }));
+  const after = restored(requeuePushedRevisions(entry, [mine.versions[0]!.rev]), first);
+  expect(bodiesOf(after)).toEqual([{ n: 0 }]);
+  expect(after.refused).toMatchObject([{ error: 'lost', body: '{"mine":1,"n":3}' }]);
+});

@@ -74,7 +74,10 @@ export function reconcileLostRevisions(
       });
     }
   }
-  const graph = pathsOf(ours, new Set([...(entry.unsent ?? []), ...own]), stemmed);
+  // An edit that is due again may have lost its content to later versions. As a leaf, it would hide the node's version.
+  const canBeSent = (rev: RevisionId) =>
+    findRevisionInDeviceEntry(entry, rev) || findRevisionGraphNode(ours, rev)?.deleted;
+  const graph = pathsOf(ours, new Set([...(entry.unsent?.filter(canBeSent) ?? []), ...own]), stemmed);
   // The person stops seeing these values. If they return, a save that was made without them must not replace them.
   const ownWrites = entry.ownWrites?.filter(([, { rev }]) => !lacks(rev) || findRevisionGraphNode(graph, rev));
   const next = requeueLostRevisions({ ...entry, isParty, ownWrites, refused }, own);
