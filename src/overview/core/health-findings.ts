@@ -102,7 +102,8 @@ const rules = {
   certificateExpired: nodesWhere(({ health }) => health?.certificate === 'expired'),
   // A status has no code for this cause, only the advice that cluster/readiness/readiness-gate.ts puts into `filling`.
   ownerRemoved: nodesWhere(({ cluster }) => cluster.filling?.includes('takes the place of')),
-  filling: nodesWhere(({ cluster }) => cluster.filling),
+  filling: (state) =>
+    detailsOfNodes(state.answering.filter((node) => node.cluster.filling || awaitsItsVote(state, node))),
   idle: nodesWhere(({ cluster }) => cluster.kind === null && !cluster.disk),
   unreachable: shortfallRule('unreachable'),
   unreadable: shortfallRule('unreadable'),
@@ -284,4 +285,11 @@ function promotionCandidate(state: ObservedClusterState): string {
     (left, right) => rank(right) - rank(left) || right.cluster.commit - left.cluster.commit,
   );
   return best?.name ?? 'NODE';
+}
+
+/** A voter that has lost its disk is a learner until it has caught up, in the cluster and in its region. */
+function awaitsItsVote({ group, regions }: ObservedClusterState, { cluster, name }: NodeWithStatusReport): boolean {
+  if (cluster.kind === 'learner' && group.electors.includes(name)) return true;
+  const region = cluster.kind === 'voter' && regions.find(({ electors }) => electors.includes(name));
+  return !!region && (region.missing.includes(name) || cluster.region?.role === 'learner');
 }

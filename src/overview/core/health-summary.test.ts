@@ -44,6 +44,7 @@ const unled = { role: 'follower', leader: null };
 const empty = { ...unled, kind: null, nodes: [], commit: 0 };
 const disk = (cause: string) => ({ ...empty, disk: `read-only: ${cause}` });
 const region = { name: 'seoul', term: 1, leader: 'n2', nodes: members.slice(1) };
+const wideRegion = { ...region, nodes: members };
 const ledger = { databases: 3, example: 'ledger' };
 const needing = (...needs: NodeHealth['needs']) => ({ health: { needs } });
 const owned = { ...ledger, owners: ['n2', 'n3'], stand_ins: [], w: 2, pw: 0 };
@@ -88,6 +89,14 @@ const table: readonly (readonly [
   ['minority', 'bad', { n1: dead, n3: dead, n2: { ...notes, region } }, 'in seoul. Start'],
   ['onlyWitnesses', 'bad', { n1: dead, n3: dead, n2: { kind: 'witness' } }, 'restore a backup'],
   ['lostVotes', 'bad', { n1: empty, n2: empty }, 'promote n3 --force --dry-run'],
+  ['filling', 'warn', { n3: { kind: 'learner' } }, 'n3 is catching up.'],
+  ['filling', 'warn', { all: { region: wideRegion }, n3: { region: null } }, 'n3 is catching up.'],
+  [
+    'filling',
+    'warn',
+    { all: { region: wideRegion }, n3: { region: { ...wideRegion, role: 'learner' } } },
+    'n3 is catching up.',
+  ],
   ['founding', 'bad', { all: empty, n3: dead }, 'waits for n3'],
   ['cut', 'warn', { n3: dead, n1: { health: { linked: ['n3'] } } }, 'n2 does not reach n3'],
   ['cut', 'warn', { n3: { ...unled, silent_nodes: [{ name: 'n1', silent_ms: 9_000 }] } }, 'through n1, n2.'],

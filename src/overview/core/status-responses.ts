@@ -67,6 +67,7 @@ export interface ClusterStatusResponse {
 
 interface RegionStatusJson {
   readonly name: string | null;
+  readonly role?: string;
   readonly term: number;
   readonly leader: string | null;
   readonly missing_votes?: string | null;
