@@ -159,12 +159,12 @@ export class ReplicatedWriteReviewer {
     const request = this.#requestOf(batch, head, [...needed, ...named, ...borrowed]);
     const { attachments, body } = content;
     const pushed = { attachments, body, deleted, path, fieldVersions, parent, named, borrowed };
-    const reviewWith = (verdicts: PushedRevision['verdicts']) =>
+    const reviewWith = (detourResults: PushedRevision['detourResults']) =>
       scheduleHistoryJob(
         this.#database,
         head,
         'reviewPushedRevision',
-        { ...request, needed, pushed: { ...pushed, verdicts } },
+        { ...request, needed, pushed: { ...pushed, detourResults } },
         { extraWeight: body.length + (fieldVersions?.length ?? 0) },
       );
     const review = await reviewWith([]);
@@ -196,13 +196,13 @@ export class ReplicatedWriteReviewer {
         !(await Promise.all(steps.map((step) => validator.ask(functions, step, sender!, sender)))).some(Boolean);
       const overLeaves = review.overwritten.map((leaf) => ({ document: content, former: { ...leaf, id } }));
       if (!(await accepts(overLeaves))) return withCheckedFieldVersions(arrival, undefined);
-      const verdicts: PushedRevision['verdicts'][number][] = [];
+      const detourResults: PushedRevision['detourResults'][number][] = [];
       for (const { from, isOfRival, paths, to } of review.detours) {
         const mayReturn = await accepts([{ document: content, former: { ...(former ?? content), ...from } }]);
         if (mayReturn && (await accepts([{ document: { ...content, ...to }, former }]))) continue;
-        for (const field of paths) verdicts.push([field, isOfRival && !mayReturn ? 'forbidden' : 'unverified']);
+        for (const field of paths) detourResults.push([field, isOfRival && !mayReturn ? 'forbidden' : 'unverified']);
       }
-      const allowed = verdicts.length > 0 ? await reviewWith(verdicts) : review;
+      const allowed = detourResults.length > 0 ? await reviewWith(detourResults) : review;
       return { ...checked, former, marks: allowed.fieldVersions };
     }
     const merge = { id, functions, sides: review.merged, sender, isSendersChoice: !this.#mergesFields };

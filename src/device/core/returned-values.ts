@@ -29,8 +29,8 @@ export function recordReturnedValues(entry: DeviceDocumentEntry, context: Device
   const { sides, unsent = [] } = entry;
   if (!context.rule || unsent.length < 2) return entry;
   const versions = entry.versions.map((version, at) => {
-    const marks = at < sides && !version.marks && fieldVersionsOfSide(entry, version, context);
-    return marks ? { ...version, marks } : version;
+    const fieldVersions = at < sides && !version.marks && fieldVersionsOfSide(entry, version, context);
+    return fieldVersions ? { ...version, marks: fieldVersions } : version;
   });
   return versions.some((version, at) => version !== entry.versions[at]) ? { ...entry, versions } : entry;
 }

@@ -10,7 +10,7 @@
  */
 
 import { isJsonObject } from '../json/json-values.ts';
-import { type Detour, type DetourVerdict, estimateDetour } from './detours.ts';
+import { type Detour, type DetourResult, estimateDetour } from './detours.ts';
 import { fieldValueComparisonKey, findUnseenFieldWrites } from './field-merge.ts';
 import {
   buildObjectVersionVector,
@@ -29,7 +29,7 @@ import { joinWriteTimes, withWriteTimes } from './write-times.ts';
 type VersionedDocument = VersionedField<FieldVersions>;
 
 /** Decides whether a field keeps the sender's vector and tally although they tell of this detour. */
-type DetourJudge = (detour: Detour) => DetourVerdict;
+type DetourJudge = (detour: Detour) => DetourResult;
 
 /**
  * `overwritten` are the leaves with a write that the field versions claim to have seen, and that no base has seen.
@@ -58,8 +58,8 @@ export function checkPushedFieldVersions<Leaf extends VersionedDocument>(
 
 interface CheckedField {
   readonly vector: FieldVersionVector;
-  /** The verdict on the sender's write of the field. Undefined when he has made none. */
-  readonly write: DetourVerdict | undefined;
+  /** The result for the sender's write of the field. Undefined when he has made none. */
+  readonly write: DetourResult | undefined;
 }
 
 function checkField(

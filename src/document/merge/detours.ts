@@ -21,7 +21,7 @@ export interface Detour {
 }
 
 /** `unverified`: the function has refused an estimate, and might have accepted the real value. */
-export type DetourVerdict = 'allowed' | 'unverified' | 'forbidden';
+export type DetourResult = 'allowed' | 'unverified' | 'forbidden';
 
 /** May the sender write `to` over his base, and his revision over `from`? The answer counts for the fields at `paths`. */
 export interface DetourCheck {

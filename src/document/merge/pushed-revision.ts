@@ -18,7 +18,7 @@ import { findRevisionGraphNode, isLeafRevision } from '../graph/revision-graph.t
 import { isJsonObject } from '../json/json-values.ts';
 import { checkPushedFieldVersions } from './checked-field-versions.ts';
 import type { MultiParentRevision, ResolvableLeaf } from './conflict-resolution.ts';
-import { type Detour, type DetourCheck, type DetourVerdict, planDetourChecks } from './detours.ts';
+import { type Detour, type DetourCheck, type DetourResult, planDetourChecks } from './detours.ts';
 import { fieldValueComparisonKey } from './field-merge.ts';
 import {
   createAncestorWritePredicate,
@@ -55,8 +55,8 @@ export interface PushedRevision extends RevisionBodyAndAttachments {
   readonly named: readonly RevisionId[];
   /** See {@link findBorrowedRevisions}. */
   readonly borrowed: readonly RevisionId[];
-  /** Detours without a verdict count as allowed. */
-  readonly verdicts: readonly (readonly [Detour['path'], DetourVerdict])[];
+  /** Detours without a result count as allowed. */
+  readonly detourResults: readonly (readonly [Detour['path'], DetourResult])[];
 }
 
 export interface PushedRevisionReview {
@@ -69,7 +69,7 @@ export interface PushedRevisionReview {
   readonly overwritten: readonly ResolvableLeaf[];
   /** The field versions as far as they agree with the change from `base`. */
   readonly fieldVersions: string | undefined;
-  /** The review holds only if the function accepts all of these. Otherwise it is repeated with `verdicts`. */
+  /** The review holds only if the function accepts all of these. Otherwise it is repeated with `detourResults`. */
   readonly detours: readonly DetourCheck[];
 }
 
@@ -149,11 +149,11 @@ export function reviewPushedRevision(pushed: PushedRevision, given: LeafMergeInp
     (side) => versionedSide(history, side, own.vector) ?? [],
   );
   const isComparable = bases.length > 0 && bases[0]!.vector.origin === own.vector.origin;
-  const verdicts = new Map(pushed.verdicts.map(([path, verdict]) => [JSON.stringify(path), verdict]));
+  const detourResults = new Map(pushed.detourResults.map(([path, verdict]) => [JSON.stringify(path), verdict]));
   const detours: Detour[] = [];
   const judge = (detour: Detour) => {
     detours.push(detour);
-    return verdicts.get(JSON.stringify(detour.path)) ?? 'allowed';
+    return detourResults.get(JSON.stringify(detour.path)) ?? 'allowed';
   };
   const others = versionLeaves();
   const checked = checkPushedFieldVersions(own, isComparable ? bases : [unversioned(undefined)], others, judge);
