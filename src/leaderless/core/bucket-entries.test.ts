@@ -33,6 +33,12 @@ describe('a bucket of two replicas', () => {
     });
   });
 
+  it('fetches the path of a merged branch, on which a leaf that only this side has may lie', () => {
+    const tombstone = `5-${'0'.repeat(16)}a`;
+    const [ours, theirs] = [document('a', '5-m', tombstone, '3-x'), document('a', '5-m', tombstone)];
+    expect(diffMerkleBucketEntries([ours], [theirs]).fetch).toEqual([{ id: 'a', revisions: [tombstone] }]);
+  });
+
   it('is fetched and sent by what each side has beyond the other', () => {
     const ours = [document('a', '2-x'), document('b', '3-y')];
     const theirs = [document('a', '2-x', '2-z'), document('b', '4-w'), document('d', '1-q')];

@@ -13,6 +13,7 @@
  */
 
 import type { DigestFunction, RevisionId } from '../../document/graph/revision.ts';
+import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import type { DeletedDocumentGrave } from './graves.ts';
 import { documentMerkleHash, hashDocumentId } from './merkle-buckets.ts';
 
@@ -68,9 +69,17 @@ export function diffMerkleBucketEntries(
 ): MerkleBucketDifferences {
   const ourLeaves = leavesById(ours);
   const theirLeaves = leavesById(theirs);
+  const [lacking, send] = [subtractLeaves(theirLeaves, ourLeaves), subtractLeaves(ourLeaves, theirLeaves)];
+  const fetched = new Set(lacking.map(({ id }) => id));
+  // A merge may have come without the path of its other parent. Both replicas then derive the same tombstone, but only its path
+  // there tells that a leaf here is an ancestor.
+  const paths = send.flatMap(({ id }) => {
+    const revisions = theirLeaves.get(id)?.filter(looksLikeDerivedTombstone) ?? [];
+    return revisions.length === 0 || fetched.has(id) ? [] : [{ id, revisions }];
+  });
   return {
-    fetch: subtractLeaves(theirLeaves, ourLeaves),
-    send: subtractLeaves(ourLeaves, theirLeaves),
+    fetch: [...lacking, ...paths],
+    send,
     dig: gravesOf(theirs),
     bury: gravesOf(ours),
   };
