@@ -115,9 +115,9 @@ export function replicaChangeFromPull(
     }
   const selectors = end === 'all' ? pulled.selectors : facts.selectors;
   const told = { clockOffsetMs, fields, isTimed, position, purges, rule, selectors };
-  const isSame = JSON.stringify({ ...facts, ...told, takenFrom: undefined }) === JSON.stringify(facts);
-  if (changed.size === 0 && isSame) return undefined;
   const progress = end === 'all' ? { isFilled: true, refillsFrom: undefined, takenFrom: undefined } : { refillsFrom };
+  const isSame = JSON.stringify({ ...facts, ...told, ...progress, takenFrom: undefined }) === JSON.stringify(facts);
+  if (changed.size === 0 && isSame) return undefined;
   return {
     entries: [...changed.values()],
     facts: { ...told, instance, isPartial, comparison, ...progress },
