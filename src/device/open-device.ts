@@ -80,7 +80,6 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
       onFault,
       onWritten,
       onDemand: lazyDeviceFunctions,
-      loadMerges: () => import('./on-demand-merges.ts'),
       loadTexts: () => import('./on-demand-texts.ts'),
       sharing,
     };

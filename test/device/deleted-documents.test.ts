@@ -7,6 +7,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import type { Database } from '../../src/database/database.ts';
 import { unknownPastCut } from '../../src/device/core/document-entry.ts';
 import { applyDeviceEdit } from '../../src/device/core/edits.ts';
+import { createFieldMerger } from '../../src/device/core/field-merger.ts';
 import { completePartialEntry } from '../../src/device/core/partial-entries.ts';
 import { applyPushAcknowledgement, buildDocumentPushOffer } from '../../src/device/core/push-offers.ts';
 import { openNode } from '../../src/node.ts';
@@ -112,7 +113,7 @@ const writeContext = {
   user: undefined,
   ms: 0,
   writer: '',
-  merger: undefined,
+  merger: createFieldMerger(),
 };
 const strategies = ['single-leader', 'multi-leader', 'leaderless'];
 const rules = ['merge', 'text', 'last-write-wins'].map((rule) => `multi-leader&resolver=${rule}`);

@@ -80,7 +80,7 @@ describe('two people who edit, delete, push and pull at random', () => {
       const entries: DeviceDocumentEntry[] = [removedSyncedDocument(id), removedSyncedDocument(id)];
       const mergers = [createFieldMerger('a'.repeat(32)), createFieldMerger('b'.repeat(32))];
       for (const { field, kind, value, who } of steps) {
-        const context: DeviceWriteContext = { digest, rule, user: 'root', ms: 0, writer: '', merger: mergers[who] };
+        const context: DeviceWriteContext = { digest, rule, user: 'root', ms: 0, writer: '', merger: mergers[who]! };
         const entry = entries[who]!;
         const replica = { options: {}, pages: { facts: {}, entry: () => entry }, writeContext: () => context };
         const push = async (name: string, offers: readonly DocumentPushOffer[]) => {

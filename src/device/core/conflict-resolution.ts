@@ -26,12 +26,12 @@ import { addUnsentRevision, decodeUtf8 } from './edits.ts';
 import { deviceHistoryReaderOf, toResolvableLeaf } from './history-reader.ts';
 
 export function resolveDeviceConflict(entry: DeviceDocumentEntry, context: DeviceWriteContext): DeviceDocumentEntry {
-  const { digest, merger, rule, rules } = context;
+  const { digest, rule, rules } = context;
   const sides = deviceEntryLiveLeaves(entry);
   // Where nodes merge nothing, only this device can end a late merge of the sides that it has deleted.
   const deletions = entry.versions.filter(({ endsAll, isOwn }) => endsAll && isOwn && sides.length > 0);
   const isConcerned = entry.isParty || [...sides, ...deletions].some(({ isOwn }) => isOwn);
-  if (!rule || !merger || sides.length + deletions.length < 2 || !isConcerned) return entry;
+  if (!rule || sides.length + deletions.length < 2 || !isConcerned) return entry;
   if (entry.keptApart === liveLeavesKeyOf(entry)) return entry;
   // Only a node can give tallies to field versions that were made without the rules, because it has those of their ancestors.
   const lacksTallies = ({ marks, rev }: DeviceDocumentVersion) =>

@@ -104,6 +104,8 @@ export interface DeviceDocumentEntry extends SyncedDocument {
 export interface DeviceWriteContext {
   readonly digest: DigestFunction;
   readonly rule: 'merge' | TextMergeFunctions | undefined;
+  /** The rule is `text`, and its code has failed to load. */
+  readonly lacksTextRule?: boolean;
   /** The setting `fields` of the database. */
   readonly rules?: FieldRules | undefined;
   /** The database may have rules of which the device has not heard. */
@@ -116,8 +118,7 @@ export interface DeviceWriteContext {
   readonly writer: string;
   /** See `SyncResponseHeader`. */
   readonly isTimed?: boolean | undefined;
-  /** Undefined while it is not loaded. Edits then have no field versions, as those of PouchDB, and the nodes merge them. */
-  readonly merger: FieldMerger | undefined;
+  readonly merger: FieldMerger;
   /** By id: the entries that the latest deleted documents had before. */
   readonly deleted?: ReadonlyMap<string, DeviceDocumentEntry>;
   /** The fields of a version in the shape in which the program shows them. */
@@ -172,7 +173,11 @@ export function findDescendantLeaf(
 }
 
 export function mergeSidesByRule(entry: DeviceDocumentEntry, context: DeviceWriteContext): DeviceDocumentEntry {
-  return context.merger?.resolveConflict(entry, context) ?? entry;
+  return context.merger.resolveConflict(entry, context);
+}
+
+export function recordsFieldVersions({ lacksTextRule, rule }: DeviceWriteContext): boolean {
+  return Boolean(rule || lacksTextRule);
 }
 
 export function hasUnsentRevisions(entry: DeviceDocumentEntry): boolean {

@@ -1,9 +1,10 @@
 import { expect, it } from 'vitest';
 import { portableDigest128 as digest } from '../../client/sha256.ts';
 import type { RevisionId } from '../../document/graph/revision.ts';
+import { textMergeFunctions } from '../../document/text/text-merge-rule.ts';
 import { type DeviceDocumentEntry, deviceEntryLiveLeaves } from './document-entry.ts';
 import { applyDraftSaveToDeviceEntry } from './draft-saves.ts';
-import { createTextMerger } from './text-merger.ts';
+import { createFieldMerger } from './field-merger.ts';
 
 it.each([
   ['tea ham\n', 'tea ham\n', 'tea ham\n\n'],
@@ -12,7 +13,7 @@ it.each([
   ['tea ham\neggs', 'tea ham\neggs', 'tea ham\neggs'],
   ['tea ham roll', 'tea ham\neggs', 'tea ham roll\neggs'],
 ])('a plain draft with %j that meets %j during its save has %j', (typed, arrived, both) => {
-  const [merger, rule] = createTextMerger('ann');
+  const [merger, rule] = [createFieldMerger('ann'), textMergeFunctions];
   const context = { digest, merger, rule, ms: 0, user: 'ann', writer: 'ann' };
   const empty: DeviceDocumentEntry = { id: 'a', history: '', sides: 0, versions: [] };
   const first = applyDraftSaveToDeviceEntry(
@@ -32,7 +33,7 @@ it.each([
 });
 
 it('a draft that is typed back before any node has its saves leaves no revision', () => {
-  const context = { digest, merger: undefined, rule: undefined, ms: 0, user: 'ann', writer: 'ann' };
+  const context = { digest, merger: createFieldMerger(), rule: undefined, ms: 0, user: 'ann', writer: 'ann' };
   const [rev, seen, wanted] = ['1-a' as RevisionId, '{"n":0}', '{"n":1}'];
   const before: DeviceDocumentEntry = { id: 'a', history: rev, sides: 1, versions: [{ rev, body: seen }] };
   const typed = applyDraftSaveToDeviceEntry(before, { id: 'a', rev, seen, wanted, step: ['draft', 1] }, context);

@@ -129,8 +129,8 @@ function applyToDocument(entry: DeviceDocumentEntry, saving: DraftSave, context:
   const editOf = (parent: SyncedRevision): DeviceEdit | undefined => {
     const present = upgraded(entry.id, parent, context).body;
     const known = deletion
-      ? merger?.seenWithOverwrittenValues(present, saving, context)
-      : present !== seen && merger?.seenWithOwnValues(entry, present, saving, context);
+      ? merger.seenWithOverwrittenValues(present, saving, context)
+      : present !== seen && merger.seenWithOwnValues(entry, present, saving, context);
     const body = mergedInto(present, { seen: known || seen, wanted }, context);
     return body === undefined ? body : { parents: [parent.rev], body, attachments: parent.attachments, draft };
   };
@@ -156,8 +156,7 @@ function applyToDocument(entry: DeviceDocumentEntry, saving: DraftSave, context:
   const source = findRevisionInDeviceEntry(entry, rev) ?? side;
   // A merge adds up the changes of counters, sets and texts. So the branch leaves out those that the earlier saves have.
   const first = last && rule && earlier?.first;
-  const rest =
-    first && merger && mergedInto(first, { seen: merger.withValuesOf(seen, first, context), wanted }, context);
+  const rest = first && mergedInto(first, { seen: merger.withValuesOf(seen, first, context), wanted }, context);
   const body = unrounded(rest || wanted, source?.body);
   return applyOwnEdit(entry, { parents: rev ? [rev] : [], body, attachments: source?.attachments, draft }, context);
 }
@@ -193,7 +192,7 @@ export function mergedInto(
   const changedOf = (body: JsonObject) => Object.fromEntries(names.map((name) => [name, body[name]]));
   if (canonicalDocumentBodyOf(changedOf(seen)) === canonicalDocumentBodyOf(changedOf(present)))
     return canonicalDocumentBodyOf({ ...present, ...changedOf(wanted) });
-  const merged = context.merger?.mergeSave(
+  const merged = context.merger.mergeSave(
     [wanted, present, seen].map((body) => canonicalDocumentBodyOf(changedOf(body))),
     context,
   );

@@ -18,6 +18,7 @@ import {
   type DeviceDocumentVersion,
   type DeviceWriteContext,
   findRevisionInDeviceEntry,
+  recordsFieldVersions,
   replaceDeviceEntryGraph,
 } from './document-entry.ts';
 
@@ -84,7 +85,7 @@ export function applyDeviceEdit(
   // A node checks the id of a revision with several parents, and could not with a key.
   const idempotencyKey = (context.isTimed || rules) && parents.length < 2 ? writer : undefined;
   // An edit without field versions must not have the flag, so that a node derives them.
-  const flagged = revisionDigestUnderRules(digest, rule && context.merger && rules);
+  const flagged = revisionDigestUnderRules(digest, recordsFieldVersions(context) ? rules : undefined);
   const rev = deriveRevisionId({ parents, deleted, body, attachmentDigests, idempotencyKey }, flagged);
   return { entry: addUnsentRevision(entry, rev, { ...wanted, body: decodeUtf8(body) }, context), rev };
 }
@@ -98,7 +99,7 @@ export function addUnsentRevision(
   ofMerge?: Partial<DeviceDocumentVersion>,
 ): DeviceDocumentEntry {
   const { attachments, body, deleted = false, draft, formerRev, parents } = made;
-  const { isOutOfTouch, ms, rule, rules, user } = context;
+  const { isOutOfTouch, ms, merger, rules, user } = context;
   const before = parseRevisionHistory(entry.history);
   if (findRevisionGraphNode(before, rev)) return entry;
   const node = { revision: rev, parents: normalizeRevisionParents(parents), deleted, stored: false };
@@ -108,7 +109,9 @@ export function addUnsentRevision(
   const unoffered = mayBeRedone ? (findRevisionInDeviceEntry(entry, parents[0])?.unoffered ?? 0) + 1 : undefined;
   const version = { rev, body, attachments, user, ms, isOwn: true, draft, endsAll, formerRev, unoffered };
   const grown = { ...entry, versions: [...entry.versions, version] };
-  const added = ofMerge ?? { marks: rule && context.merger?.fieldVersionsOf(grown, graph, [rev, made], context) };
+  const added = ofMerge ?? {
+    marks: recordsFieldVersions(context) ? merger.fieldVersionsOf(grown, graph, [rev, made], context) : undefined,
+  };
   const versions = [...entry.versions, { ...version, ...added, isMerge: ofMerge && true }];
   return replaceDeviceEntryGraph({ ...entry, versions, isParty: true, unsent: [rev, ...(entry.unsent ?? [])] }, graph);
 }

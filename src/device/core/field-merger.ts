@@ -1,4 +1,4 @@
-/** Bundles the field-by-field merge code, which the browser replica (`DeviceReplica`) loads only when it needs it. */
+/** The field-by-field merge code, which each write of a `DeviceReplica` gets in its context. It remembers that replica's runs. */
 
 import type { RevisionId } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';

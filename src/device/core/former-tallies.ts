@@ -1,6 +1,6 @@
 /**
  * Keeps the counters and sets of a deleted database from being added to a copy of their document, for pulled-batch.ts and
- * retry-refused.ts. It comes on demand with field-merger.ts.
+ * retry-refused.ts.
  *
  *     1-a {votes: 3} ── 2-b {votes: 10}        on the device, from the former database
  *     1-x {votes: 10}                          imported into the new one

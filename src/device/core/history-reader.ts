@@ -1,4 +1,4 @@
-/** Shows a document of the browser's offline replica to the merge code that it shares with the nodes. It comes with field-merger.ts. */
+/** Shows a document of the browser's offline replica to the merge code that it shares with the nodes. */
 
 import type { RevisionId } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';

@@ -22,11 +22,11 @@ export function applyOwnEdit(
   context: DeviceWriteContext,
 ): DeviceEditResult {
   const { merger } = context;
-  const [entry, edit] = merger?.upgrade(merger.recordReturned(stored, context), given, context) ?? [stored, given];
+  const [entry, edit] = merger.upgrade(merger.recordReturned(stored, context), given, context);
   const { deleted, parents } = edit;
   const parent = findRevisionInDeviceEntry(entry, parents[0]);
   const changes = parent && !deleted ? listChangedFields(JSON.parse(parent.body), JSON.parse(edit.body)) : [];
-  const overwritten = (parents.length === 1 && merger?.overwrittenSides(entry, parent, changes, context)) || [];
+  const overwritten = parents.length === 1 ? merger.overwrittenSides(entry, parent, changes, context) : [];
   const ends = deleted ? parents.slice(1) : overwritten;
   const made = applyDeviceEdit(entry, { ...edit, parents: [...parents, ...overwritten] }, context);
   const writes = new Map(entry.ownWrites);

@@ -1,6 +1,6 @@
 /**
- * Keeps a person from conflicting with himself, by the writes that own-edits.ts has remembered. It comes on demand with
- * field-merger.ts, for saves (draft-saves.ts) and for edits of a document in conflict.
+ * Keeps a person from conflicting with himself, by the writes that own-edits.ts has remembered. It serves saves
+ * (draft-saves.ts) and edits of a document in conflict.
  *
  *     sides {at: Ann 1} and {at: Ben 1}      Ben writes `at` on Ann's side      his edit has both as parents, so one side is left
  *

@@ -17,6 +17,7 @@ import {
   hasUnsentRevisions,
   liveLeavesKeyOf,
   neverAcknowledgedRevisions,
+  recordsFieldVersions,
 } from './document-entry.ts';
 import { reconcileLostRevisions } from './lost-revisions.ts';
 import type { DeviceReplicaChange, DeviceReplicaPageIndex, DeviceSyncMetadata } from './pages.ts';
@@ -73,11 +74,11 @@ export function replicaChangeFromPull(
     const versions = entry.versions.map((each) => ({ ...each, isOwn: unsent?.includes(each.rev) }));
     changed.set(id, { ...entry, unsent, versions });
   }
-  for (const [id, stored] of context.rule ? pages.pending : []) {
+  for (const [id, stored] of recordsFieldVersions(context) ? pages.pending : []) {
     const entry = changed.get(id) ?? stored;
     const ruled =
-      (pulled.mayRedo && context.merger?.redo(entry, context)) || context.merger?.recordReturned(entry, context);
-    if (ruled && ruled !== entry) changed.set(id, ruled);
+      (pulled.mayRedo && context.merger.redo(entry, context)) || context.merger.recordReturned(entry, context);
+    if (ruled !== entry) changed.set(id, ruled);
   }
   for (const [id, stored] of isAnother && fields ? pages.entries : []) {
     const entry = changed.get(id) ?? stored;
@@ -170,8 +171,7 @@ function applyRequestedDocument(
   context: DeviceWriteContext,
 ): DeviceDocumentEntry {
   const { known, purged, removed, ...document } = answer;
-  const entry =
-    (stored.isFormer && context.merger?.setApart(stored, answer.history || (known ?? ''), context)) || stored;
+  const entry = stored.isFormer ? context.merger.setApart(stored, answer.history || (known ?? ''), context) : stored;
   // A lost merge may have come back in another revision's path, which names only one parent. Its other sides are then open at the node.
   const mayLackParents = comparison && !hasUnsentRevisions(entry) && hasAllLeaves(document, entry);
   const mayLack = entry.comparison !== comparison || purged === 'yes' || known === '' || mayLackParents;

@@ -21,7 +21,7 @@ export function retryRefusedEdit(
   if (history) {
     const versions = [{ ...version, isOwn: true, isLost: true }];
     const lost = { id: entry.id, history, sides: 0, versions, unsent: [rev] };
-    const apart = context.merger?.setApart(lost, entry.history, context) ?? lost;
+    const apart = context.merger.setApart(lost, entry.history, context);
     return mergeSidesByRule(mergeDeviceDocumentEntries(rest, apart), context);
   }
   const parents = parentsOfRetry(rest, base);

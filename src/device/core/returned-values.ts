@@ -1,6 +1,6 @@
 /**
- * Finds the fields that a person changed and changed back while the device recorded no field versions: it had not heard of the rule,
- * or could not load field-merger.ts, with which this comes. A node compares such an edit with its base, would miss these writes, and
+ * Finds the fields that a person changed and changed back in edits whose field versions are missing, mostly because the device had
+ * not heard of the rule. A node compares such an edit with its base, would miss these writes, and
  * would let a concurrent value replace them. The entry's `ownWrites` still know them.
  */
 
@@ -20,6 +20,7 @@ import {
   type DeviceDocumentVersion,
   type DeviceWriteContext,
   findRevisionInDeviceEntry,
+  recordsFieldVersions,
 } from './document-entry.ts';
 import { deviceHistoryReaderOf } from './history-reader.ts';
 import { hashOfFieldValue } from './own-edits.ts';
@@ -27,7 +28,7 @@ import { hashOfFieldValue } from './own-edits.ts';
 /** Gives field versions to the unsent sides that have such fields. The revisions stay as they are, so a node may have them already. */
 export function recordReturnedValues(entry: DeviceDocumentEntry, context: DeviceWriteContext): DeviceDocumentEntry {
   const { sides, unsent = [] } = entry;
-  if (!context.rule || unsent.length < 2) return entry;
+  if (!recordsFieldVersions(context) || unsent.length < 2) return entry;
   const versions = entry.versions.map((version, at) => {
     const fieldVersions = at < sides && !version.marks && fieldVersionsOfSide(entry, version, context);
     return fieldVersions ? { ...version, marks: fieldVersions } : version;

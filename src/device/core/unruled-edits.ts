@@ -1,6 +1,6 @@
 /**
- * Makes edits again that a device made before it knew the database's `fields`, for pulled-batch.ts. It comes on demand with
- * field-merger.ts. Without rules, equal edits of two people are one revision, and two votes would count as one.
+ * Makes edits again that a device made before it knew the database's `fields`, for pulled-batch.ts.
+ * Without rules, equal edits of two people are one revision, and two votes would count as one.
  *
  *     base ── 2-a ── 3-b     becomes     base ── 2-c         with the content and the time of 3-b
  *
@@ -14,6 +14,7 @@ import {
   type DeviceDocumentEntry,
   type DeviceWriteContext,
   findRevisionInDeviceEntry,
+  recordsFieldVersions,
   replaceDeviceEntryGraph,
 } from './document-entry.ts';
 import { applyOwnEdit } from './own-edits.ts';
@@ -26,7 +27,7 @@ export function redoUnruledEdits(
 ): DeviceDocumentEntry | undefined {
   const { unsent = [] } = entry;
   const last = findRevisionInDeviceEntry(entry, unsent[0]);
-  if (!context.rules || !context.rule || last?.unoffered !== unsent.length) return undefined;
+  if (!context.rules || !recordsFieldVersions(context) || last?.unoffered !== unsent.length) return undefined;
   const graph = parseRevisionHistory(entry.history);
   const { parents } = findRevisionGraphNode(graph, unsent.at(-1)!)!;
   const own = new Set(unsent);

@@ -1,6 +1,6 @@
 /**
- * Keeps the changes of the option `upgrade` out of a person's edit in a database with `fields`, for own-edits.ts. It comes on demand
- * with field-merger.ts. Otherwise each device would count a renamed counter again, and write a renamed field as the latest.
+ * Keeps the changes of the option `upgrade` out of a person's edit in a database with `fields`, for own-edits.ts.
+ * Otherwise each device would count a renamed counter again, and write a renamed field as the latest.
  *
  *     {likes: 10} ── {votes: 10} ── {votes: 11}        Ann's edit
  *                         └──────── {votes: 12}        Ben's edit; both devices have made the same revision in between
@@ -13,7 +13,12 @@ import type { RevisionId } from '../../document/graph/revision.ts';
 import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { parseStoredJson } from '../../document/json/stored-json.ts';
 import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
-import { type DeviceDocumentEntry, type DeviceWriteContext, findRevisionInDeviceEntry } from './document-entry.ts';
+import {
+  type DeviceDocumentEntry,
+  type DeviceWriteContext,
+  findRevisionInDeviceEntry,
+  recordsFieldVersions,
+} from './document-entry.ts';
 import { upgraded } from './draft-saves.ts';
 import { applyDeviceEdit, canonicalDocumentBodyOf, type DeviceEdit, type DeviceEditResult } from './edits.ts';
 
@@ -25,7 +30,8 @@ export function withUpgradedParents(
 ): readonly [DeviceDocumentEntry, DeviceEdit] {
   const { rule, rules, upgradedBodyOf } = context;
   // A save that replaces another one takes its parent, which is upgraded already.
-  if (!rule || !rules || !upgradedBodyOf || edit.deleted || edit.replaces) return [before, edit];
+  if (!recordsFieldVersions(context) || !rules || !upgradedBodyOf || edit.deleted || edit.replaces)
+    return [before, edit];
   let [entry, { body }] = [before, edit];
   const parents = edit.parents.map((parent) => {
     const made = upgradeOf(entry, parent, context);

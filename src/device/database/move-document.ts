@@ -78,7 +78,7 @@ export async function moveDocumentToDatabase({ from, id, opened, target }: Move,
 async function presentBody({ options }: DeviceReplica, { body }: SyncedRevision): Promise<string> {
   const fields = parseStoredJson(body);
   if (typeof fields.text !== 'string') return body;
-  const [, texts] = typeof fields.yjs === 'string' ? (await options.loadTexts()).newTextMerger() : [];
+  const texts = typeof fields.yjs === 'string' ? (await options.loadTexts()).textMergeFunctions : undefined;
   return canonicalDocumentBodyOf({ ...fields, yjs: texts?.yjsStateForCopy(fields) });
 }
 

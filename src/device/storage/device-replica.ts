@@ -14,7 +14,7 @@ import {
   hasUnsentOrRefusedEdits,
 } from '../core/document-entry.ts';
 import { applyDraftSaveToDeviceEntry, type DraftSave } from '../core/draft-saves.ts';
-import type { FieldMerger } from '../core/field-merger.ts';
+import { createFieldMerger } from '../core/field-merger.ts';
 import {
   type DevicePageWriteWithEntries,
   type DeviceReplicaChange,
@@ -41,8 +41,7 @@ export interface DeviceReplicaOptions {
   readonly upgradedBodyOf?: DeviceWriteContext['upgradedBodyOf'];
   readonly isOutOfTouch?: () => boolean;
   readonly author?: () => string | undefined;
-  readonly loadMerges: () => Promise<{ newFieldMerger(): FieldMerger }>;
-  readonly loadTexts: () => Promise<{ newTextMerger(): readonly [FieldMerger, TextMergeFunctions] }>;
+  readonly loadTexts: () => Promise<{ readonly textMergeFunctions: TextMergeFunctions }>;
   readonly onFault: (error: unknown) => void;
   /** Tells the other tabs. */
   readonly onWritten: (space: string) => void;
@@ -65,8 +64,7 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
   lost: StorageLostError | undefined;
   #lastChange: Promise<unknown> = Promise.resolve();
   #nextCatchUp: Promise<void> | undefined;
-  #merger: FieldMerger | undefined;
-  #hasSaves = false;
+  readonly #merger = createFieldMerger(randomHex(16));
   readonly #saves = new Map<string, readonly RememberedSave[]>();
   #textRule: TextMergeFunctions | undefined;
   #changed: string[] = [];
@@ -137,10 +135,9 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
     check?: (before: DeviceDocumentEntry, version: DeviceDocumentVersion | undefined) => void,
   ): Promise<ReturnType<typeof applyDraftSaveToDeviceEntry>> {
     const { id } = saving;
-    this.#hasSaves = true;
     const { remembered, ...saved } = await this.changeEntry(id, (entry, context) => {
       const result =
-        'reader' in saving && context.merger
+        'reader' in saving
           ? context.merger.save(entry, saving, this.#saves.get(id) ?? [], context)
           : { ...applyDraftSaveToDeviceEntry(entry, saving, context), remembered: undefined };
       check?.(entry, result.version);
@@ -153,7 +150,6 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
 
   /** Stores the saves of one draft in one step, and writes nothing if the replica has them all. */
   saveAll(saves: readonly DraftSave[]): Promise<void> {
-    this.#hasSaves = true;
     return this.change((pages) => {
       const before = pages.entry(saves[0]!.id);
       const after = saves.reduce(
@@ -164,16 +160,12 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
     });
   }
 
-  /** Loads the code that the rule needs. While that fails, edits are stored without field versions and as plain texts, and the nodes merge them. */
+  /** Loads Yjs if the rule needs it. While that fails, edits are stored as plain texts, and the nodes merge them. */
   async loadRule(ofDatabase = this.pages.facts.rule): Promise<void> {
-    const { loadMerges, loadTexts, onFault, resolver = ofDatabase } = this.options;
+    const { loadTexts, onFault, resolver = ofDatabase } = this.options;
     if (!this.#textRule && resolver === 'text')
-      await loadTexts().then(({ newTextMerger }) => {
-        [this.#merger, this.#textRule] = newTextMerger();
-      }, onFault);
-    if (!this.#merger && (resolver || this.#hasSaves))
-      await loadMerges().then(({ newFieldMerger }) => {
-        this.#merger ??= newFieldMerger();
+      await loadTexts().then(({ textMergeFunctions }) => {
+        this.#textRule = textMergeFunctions;
       }, onFault);
   }
 
@@ -185,6 +177,7 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
     return {
       digest: portableDigest128,
       rule,
+      lacksTextRule: resolver === 'text' && !rule,
       rules: fields,
       isOutOfTouch: isOutOfTouch?.(),
       timeOf: ({ isOwn, madeMs, ms }) => madeMs ?? (isOwn ? ms && ms + clockOffsetMs : undefined),

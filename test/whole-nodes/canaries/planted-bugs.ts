@@ -123,7 +123,19 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
     {
       name: 'device-forgets-its-saves',
       plan: plans.device,
-      plant: replacing(DeviceReplica, 'writeContext', ({ real }, told) => ({ ...real(told), merger: undefined })),
+      plant: replacing(DeviceReplica, 'writeContext', ({ real }, told) => {
+        const context = real(told);
+        return {
+          ...context,
+          merger: {
+            ...context.merger,
+            mergeSave: () => undefined,
+            overwrittenSides: () => [],
+            seenWithOwnValues: (_entry, _present, { seen }) => seen,
+            save: (entry, saving, _saves, given) => context.merger.save(entry, saving, [], given),
+          },
+        };
+      }),
     },
   ],
   'validation holds': [
