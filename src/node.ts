@@ -332,7 +332,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
       usedIn: listIndexDefinitionsInUse,
     }),
   );
-  parts.add(new ErasureTask({ ...base, indexes, refreshReplica: leaderless.refreshFallback }));
+  parts.add(new ErasureTask({ ...base, indexes, refreshReplica: leaderless.prepareErasure }));
   databases.limitSizes({
     bytesMax: (database) => sharing.bytesMax(database) ?? userDatabases.bytesMax(database),
     indexBytes: (database, options) => indexes.bytesOf(database, options),

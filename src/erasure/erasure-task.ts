@@ -58,8 +58,11 @@ export interface ErasureTaskContext {
   /** A store in memory has no files to rewrite. */
   readonly store: KeyValueStore & { rewrite?(ranges: readonly StoreKeyRange[]): Promise<void> };
   readonly indexes: { eraseRows(database: Database): Promise<void>; eraseFiles(): Promise<void> };
-  /** Brings a replica that replication leaves alone up to date, so that it knows which of its revisions are replaced. */
-  readonly refreshReplica: (database: Database) => Promise<void>;
+  /**
+   * Tells a replica which of its revisions are replaced or forgotten elsewhere, as far as replication does not. False: a node has not
+   * answered, so the round erases the rest, and the next one asks again.
+   */
+  readonly refreshReplica: (database: Database) => Promise<boolean>;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -97,9 +100,9 @@ export class ErasureTask extends BackgroundTask {
     for (const { database, number, record } of due) {
       this.signal.throwIfAborted();
       try {
-        await this.#eraseRecords(database, number);
+        const isComplete = await this.#eraseRecords(database, number);
         numbers.push(number);
-        updates.push(putJsonRecordOperation(erasureRecordKey(number), record));
+        if (isComplete) updates.push(putJsonRecordOperation(erasureRecordKey(number), record));
       } catch (error) {
         if (!database.isRetired) failures.push(error);
       }
@@ -155,7 +158,7 @@ export class ErasureTask extends BackgroundTask {
     return records;
   }
 
-  async #eraseRecords(database: Database, number: number): Promise<void> {
+  async #eraseRecords(database: Database, number: number): Promise<boolean> {
     const { clock, databases, indexes, refreshReplica } = this.#context;
     const waitError = (why: string) => failure('service_unavailable', `In ${database.name}, ${why}.`);
     const unswept = () => databases.compactions.unnamed.of(number);
@@ -167,10 +170,11 @@ export class ErasureTask extends BackgroundTask {
           'unused attachments may be left. Deleting them needs a leader, all nodes upgraded, and no running backup: see tercet status',
         );
     }
-    await refreshReplica(database);
+    const isComplete = await refreshReplica(database);
     if (!(await database.compactor.compactFully()))
       throw waitError('the compaction has failed, or a backup holds it up');
     await indexes.eraseRows(database);
+    return isComplete;
   }
 
   /** Logs and hints keep data longer than databases. So later rounds rewrite their files too, until the entries of then are gone. */

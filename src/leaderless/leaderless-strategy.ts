@@ -21,6 +21,7 @@ import type { ActiveTask, ReplicaOwnerReplacement } from '../services/node-servi
 import type { ReplicationStrategy } from '../services/strategy.ts';
 import type { AntiEntropyScheduler } from './anti-entropy/anti-entropy-scheduler.ts';
 import { refreshFallbackReplica } from './anti-entropy/fallback-refresh.ts';
+import { eraseForgottenContents } from './anti-entropy/forgotten-contents.ts';
 import { fetchRepairCopiesFromOwners } from './anti-entropy/owner-copies.ts';
 import type { ReplicaBootstrapper } from './anti-entropy/replica-bootstrapper.ts';
 import { findOwnerReplacementBlocker } from './core/owner-replacement.ts';
@@ -98,10 +99,13 @@ export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrate
     });
   };
 
-  /** Does nothing for an owner, and for a database of another strategy. */
-  readonly refreshFallback = async ({ name }: { readonly name: string }): Promise<void> => {
+  /** Does nothing for a database of another strategy. Resolves with false when an owner has not answered. */
+  readonly prepareErasure = async ({ name }: { readonly name: string }): Promise<boolean> => {
     const set = this.sets.of(name);
-    if (set?.isOwner === false) await refreshFallbackReplica(this.#requireOpen(this.#parts), set);
+    if (set === undefined) return true;
+    const parts = this.#requireOpen(this.#parts);
+    if (!set.isOwner) await refreshFallbackReplica(parts, set);
+    return eraseForgottenContents(parts, set);
   };
 
   placementOf(database: string): LeaderlessPlacement | undefined {

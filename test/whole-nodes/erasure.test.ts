@@ -114,6 +114,54 @@ it('leaves no tombstone with fields on a fallback node, after the owners have fo
   return expectToHold({ seed: seeds.fourNodesInRegions, steps: [] }, { prelude });
 });
 
+it.each(['deleted', 'written anew', 'while the others are away'])(
+  'empties the tombstones that only an owner with an old checkpoint has: %s',
+  (state) => {
+    const prelude = async (world: World) => {
+      const { cluster, time } = world;
+      const [held, ...others] = cluster.members;
+      const ask = async (line: string, body?: object) => (await world.ask('admin', held!, line, body)).json;
+      const markers = ['last-words', 'last-file'];
+      await world.insist('admin', 'PUT /notes', { replication: { strategy: 'leaderless' } });
+      await Operator.of(world).untilCalm();
+      const sides = ['a', 'b'].map((side) => ({ _id: 'gone', _rev: `1-${side.repeat(32)}` }));
+      await ask('POST /notes/_bulk_docs', { docs: sides, new_edits: false });
+      await Operator.of(world).untilCalm();
+      const { last_seq } = await ask('GET /notes/_changes');
+      await ask('PUT /notes/_local/reader', { last_seq });
+      const _attachments = { file: { content_type: 'image/png', data: btoa(markers[1]!) } };
+      for (const side of sides)
+        await ask('PUT /notes/gone', { ...side, _deleted: true, _attachments, secret: markers[0] });
+      await Operator.of(world).untilCalm();
+      time.jump(20 * 86_400_000);
+      await held!.stop();
+      await cluster.start(held!);
+      await Operator.of(world).untilCalm();
+      time.jump(15 * 86_400_000);
+      await world.eventually('erased data is gone', async () => {
+        const holders = [...new Set((await findRemains(world, ['last-words'])).map(({ host }) => host))].join();
+        return holders === held!.name ? undefined : `${holders} have the tombstones`;
+      });
+      if (state === 'written anew') await world.ask('admin', others[0]!, 'PUT /notes/gone', {});
+      await ask('PUT /notes/recent', { _deleted: true, kind: 'note' });
+      await ask('POST /notes/_compact', {});
+      if (state === 'while the others are away') {
+        for (const host of others) await host.stop();
+        await passErasureTime(world);
+        for (const host of others) await cluster.start(host);
+      }
+      await passErasureTime(world);
+      await requireErased(world, markers);
+      const { results } = await ask(`GET /notes/_changes?include_docs=true&since=${last_seq}`);
+      expect(results.map(({ doc }: { doc: Record<string, string> }) => doc.kind ?? doc._id).sort()).toEqual([
+        'gone',
+        'note',
+      ]);
+    };
+    return expectToHold({ seed: seeds.threeNodes, steps: [] }, { prelude });
+  },
+);
+
 it('leaves nothing with a witness and a learner, although the nodes restart meanwhile', () =>
   withPerson(seeds.threeNodes, async (world, person) => {
     const { cluster, time } = world;

@@ -63,6 +63,18 @@ export function forgetDeletedDocument(batch: WriteBatch, id: string, leaves: rea
   return isKnownDead;
 }
 
+/** Removes the fields and attachments of these tombstones. The deletions stay in the feed. */
+export function emptyTombstones(batch: WriteBatch, id: string, tombstones: readonly RevisionId[]): void {
+  for (const leaf of batch.head(id)?.graph.leaves ?? []) {
+    if (!leaf.deleted || !tombstones.includes(leaf.revision)) continue;
+    const head = batch.head(id)!;
+    const record = { ...FORGOTTEN, stamp: readLeafForConflictResolution(batch, head, leaf).stamp };
+    if (leaf.revision === head.winner) batch.setHead(id, { ...head, ...record });
+    else batch.setBody(id, leaf.revision, record);
+    batch.recordAmendment(id);
+  }
+}
+
 export interface PeerGraveRecord {
   readonly idDigest: string;
   readonly graph: RevisionGraph;

@@ -1,4 +1,4 @@
-/** Fetches documents that the disk damaged from the other owners of a leaderless database, for the repair task. */
+/** Fetches documents from the other owners of a leaderless database, for the repair of disk damage and for erasures. */
 
 import type { ReplicatedRevision } from '../../database/model.ts';
 import type { PeerDocumentCopies } from '../../database/repair/replica-repairer.ts';
@@ -12,6 +12,8 @@ export interface OwnerRepairFetchContext {
   readonly caller: Pick<ReplicaRpcClient, 'documents'>;
   readonly applier: Pick<RemoteRevisionApplier, 'fetchAttachments'>;
 }
+
+const documentsPerRequest = 32;
 
 /** Asks every owner, since each may have leaves that no other has. */
 export async function fetchRepairCopiesFromOwners(
@@ -39,22 +41,24 @@ export async function fetchRepairCopiesFromOwners(
 }
 
 /** Undefined: the node does not answer, or does not send everything. */
-async function fetchDocumentsFrom(
+export async function fetchDocumentsFrom(
   { caller }: OwnerRepairFetchContext,
   node: string,
   { identity }: LeaderlessReplicaSet,
   ids: readonly string[],
 ): Promise<readonly ReplicaDocumentLeaves[] | undefined> {
   const documents: ReplicaDocumentLeaves[] = [];
-  // The documents are asked for one by one: an answer with several large ones would leave some out.
-  for (const id of ids) {
-    const response = await new Promise<ReplicaDocumentResponse | undefined>((resolve) => {
-      caller.documents(node, [{ identity, id }], (reply) =>
-        resolve(reply.kind === 'answered' ? reply.answers[0] : undefined),
-      );
+  while (documents.length < ids.length) {
+    const names = ids.slice(documents.length, documents.length + documentsPerRequest).map((id) => ({ identity, id }));
+    const responses = await new Promise<readonly ReplicaDocumentResponse[]>((resolve) => {
+      caller.documents(node, names, (reply) => resolve(reply.kind === 'answered' ? reply.answers : []));
     });
-    if (response === undefined || typeof response === 'string') return undefined;
-    documents.push(response);
+    // An answer with several large documents leaves some out, and the next request begins with the first of those.
+    if (typeof responses[0] !== 'object') return undefined;
+    for (const response of responses) {
+      if (typeof response === 'string') break;
+      documents.push(response);
+    }
   }
   return documents;
 }
