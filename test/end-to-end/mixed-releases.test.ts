@@ -2,27 +2,29 @@
 
 import { pathToFileURL } from 'node:url';
 import { afterAll, expect, test } from 'vitest';
+import { connect } from '../../src/client/client.ts';
+import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import { freePorts } from '../ports.ts';
 import { waitUntil } from '../waiting.ts';
 import { builtMain, releasedLibrary, releasedMain } from './build.ts';
 import { hasUsedBatches, openEditingGroup } from './editing-group.ts';
-import { openHarness, type TestNode } from './harness.ts';
+import { type NodeOptions, openHarness, type TestNode } from './harness.ts';
 import { agreedLeader, ask, createDatabase } from './single-leader-cluster.ts';
 
 /** The last release without batches and deltas. */
 const release = '0.4.0';
+const noHistory = 'git has no history back to that release here: "git fetch --unshallow" brings it';
 const harness = openHarness();
 afterAll(() => harness.close());
 
-async function startMixedCluster(released: string) {
+async function startMixedCluster(released: string, options: NodeOptions = {}) {
   const ports = await freePorts(2);
   const peers = { n1: `http://127.0.0.1:${ports[0]}`, n2: `http://127.0.0.1:${ports[1]}` };
   const [present, earlier] = await Promise.all([
-    harness.startNode({ name: 'n1', port: ports[0]!, peers, main: builtMain }),
-    harness.startNode({ name: 'n2', port: ports[1]!, peers, main: () => released }),
+    harness.startNode({ name: 'n1', port: ports[0]!, peers, ...options, main: builtMain }),
+    harness.startNode({ name: 'n2', port: ports[1]!, peers, ...options, main: () => released }),
   ]);
-  const load = (name: 'client' | 'device') => import(pathToFileURL(releasedLibrary(release, name)!).href);
-  return { present, earlier, libraries: { ...(await load('client')), ...(await load('device')) } };
+  return { present, earlier };
 }
 
 let starting: ReturnType<typeof startMixedCluster> | undefined;
@@ -38,11 +40,12 @@ test.for([
   { timeout: 120_000 },
   async ([strategy, leading], context) => {
     const released = releasedMain(release);
-    if (released === undefined)
-      return context.skip('git has no history back to that release here: "git fetch --unshallow" brings it');
+    if (released === undefined) return context.skip(noHistory);
     starting ??= startMixedCluster(released);
     const cluster = await starting;
-    const { earlier, libraries, present } = cluster;
+    const { earlier, present } = cluster;
+    const load = (name: 'client' | 'device') => import(pathToFileURL(releasedLibrary(release, name)!).href);
+    const libraries = { ...(await load('client')), ...(await load('device')) };
     const nodes: TestNode[] = [present, earlier];
     await waitUntil(`the ${leading} release leads`, async () => {
       const { leader } = await agreedLeader(nodes);
@@ -65,3 +68,52 @@ test.for([
     for (const { device } of others) expect([device.applied.size, device.pushedDeltas]).toEqual([0, 0]);
   },
 );
+
+test('a node of 0.5.0 lets no unverified write replace a value under `latest`', async (context) => {
+  const released = releasedMain('0.5.0');
+  if (released === undefined) return context.skip(noHistory);
+  const { earlier, present } = await startMixedCluster(released, {
+    flags: ['--admin', 'anna:secret'],
+    environment: { TERCET_SECRET: crypto.randomUUID() },
+  });
+  const adminAt = ({ url }: TestNode) => connect(url, { credentials: { name: 'anna', password: 'secret' } });
+  await adminAt(present).createDatabase('board', { strategy: 'multi-leader', fields: { '*': 'latest' } });
+  const [atPresent, atEarlier] = [present, earlier].map((node) =>
+    adminAt(node).database<Record<string, string>>('board'),
+  );
+  const validate_doc_update =
+    "function (doc) { if (!/^(todo|doing|done)$/.test(doc.col)) throw { forbidden: 'No column.' }; }";
+  // Nodes believe an admin's version vectors, so the devices stay anonymous.
+  await atPresent!.setAccess({ members: {} });
+  await atPresent!.put({ _id: '_design/rules', validate_doc_update });
+  await atPresent!.put({ _id: 'card', col: 'todo' });
+  const moveOffline = async ({ url }: TestNode, columns: readonly string[]) => {
+    const storage = memoryStorage();
+    const open = (send = fetch) => {
+      const device = openDevice(url, { storage, fetch: send });
+      context.onTestFinished(() => device.close());
+      return device.database<{ col: string }>('board');
+    };
+    const online = open();
+    await waitUntil('the device has the card', () => online.get('card'));
+    await online.close();
+    const offline = open(() => Promise.reject(new TypeError('no network')));
+    for (const col of columns) await offline.update('card', () => ({ col }));
+    await offline.close();
+    return () => open().sent();
+  };
+  await waitUntil('both nodes have the card', async () => (await fetch(`${earlier.url}/board/card`)).ok);
+  const sendEarlierMove = await moveOffline(earlier, ['doing']);
+  await (await moveOffline(present, ['done', 'todo']))();
+  await waitUntil('both nodes have the later move', async () => (await atEarlier!.get('card'))?._rev.startsWith('3-'));
+  await sendEarlierMove();
+  // A node merges in the background, in the order of the conflicts.
+  const docs = ['a', 'b'].map((side) => ({ _id: 'last', _rev: `1-${side.repeat(32)}`, col: 'todo' }));
+  await ask('POST', `${earlier.url}/board/_bulk_docs`, { docs, new_edits: false });
+  const columnsOf = async (id: string) => {
+    const answer = await fetch(`${earlier.url}/board/${id}?open_revs=all`, { headers: { accept: 'application/json' } });
+    return ((await answer.json()) as { ok: { col?: string } }[]).flatMap(({ ok }) => ok.col ?? []).sort();
+  };
+  await expect.poll(() => columnsOf('last')).toEqual(['todo']);
+  expect(await columnsOf('card')).toEqual(['doing', 'todo']);
+});

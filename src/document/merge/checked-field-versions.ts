@@ -18,12 +18,13 @@ import {
   encodeFieldVersions,
   type FieldVersions,
   type FieldVersionVector,
+  truncateFieldWriteHistory,
   type VersionedField,
   versionedFieldNamesOf,
   versionedSubfieldOf,
 } from './field-versions.ts';
 import { asTalliedSide, findDetour } from './pushed-tallies.ts';
-import { withUnverifiedWrites } from './unverified-writes.ts';
+import { asUnverifiedWrite, isUnverifiedWrite } from './unverified-writes.ts';
 import { joinWriteTimes, withWriteTimes } from './write-times.ts';
 
 type VersionedDocument = VersionedField<FieldVersions>;
@@ -95,4 +96,19 @@ function checkField(
 function acceptedVectorOf(field: VersionedField, base: VersionedField, write: CheckedField['write']) {
   if (write === 'allowed') return field.vector;
   return write === 'unverified' ? withUnverifiedWrites(base.vector, field) : base.vector;
+}
+
+/** Adds the sender's writes to the vector of his base. Its verified heads stay, or a false time could make their value older. */
+function withUnverifiedWrites(base: FieldVersionVector, { descendsFrom, vector }: VersionedField): FieldVersionVector {
+  const head = vector.heads.find(descendsFrom);
+  if (head === undefined) return base;
+  const replaced = [
+    ...vector.past.filter(descendsFrom).map(asUnverifiedWrite),
+    ...base.heads.filter(isUnverifiedWrite),
+  ];
+  return {
+    ...base,
+    heads: [asUnverifiedWrite(head), ...base.heads.filter((each) => !isUnverifiedWrite(each))],
+    past: truncateFieldWriteHistory([...replaced, ...base.past]),
+  };
 }

@@ -19,6 +19,7 @@ import { findRevisionGraphNode, type RevisionGraph } from '../graph/revision-gra
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import { parseStoredJson } from '../json/stored-json.ts';
 import type { Tally } from './tallies.ts';
+import { stringifyWithTimelessWrites, withoutTimelessWrites } from './unverified-writes.ts';
 
 /**
  * One write: `12-9c65296036~3fa1b2c4d5e6` names its revision, and after `~` its run. Each write of a run has seen the one before it.
@@ -257,23 +258,22 @@ function sizeOf({ members = {} }: FieldVersionVector): number {
 }
 
 export function encodeFieldVersions(fieldVersions: FieldVersions): string | undefined {
-  const text = JSON.stringify(fieldVersions);
+  const text = fieldVersions.times ? stringifyWithTimelessWrites(fieldVersions) : JSON.stringify(fieldVersions);
   return text.length > fieldVersionsLengthMax ? undefined : text;
 }
 
 /** A write with a time in the future would win against all others until then. Without a time it makes a conflict. */
 export function withoutFutureTimes(text: string, latestMs: number): string {
-  const fieldVersions = decodeFieldVersions(text);
-  const all = Object.entries(fieldVersions?.times ?? {});
+  const all = Object.entries(decodeFieldVersions(text)?.times ?? {});
   const kept = all.filter(([, ms]) => typeof ms === 'number' && ms <= latestMs);
-  return kept.length < all.length ? JSON.stringify({ ...fieldVersions, times: Object.fromEntries(kept) }) : text;
+  return kept.length < all.length ? JSON.stringify({ ...JSON.parse(text), times: Object.fromEntries(kept) }) : text;
 }
 
 /** Malformed field versions, which any device may send, count as none. */
 export function decodeFieldVersions(text: string): FieldVersions | undefined {
   try {
     const fieldVersions: unknown = JSON.parse(text);
-    return isFieldVersions(fieldVersions, depthMax) ? fieldVersions : undefined;
+    return isFieldVersions(fieldVersions, depthMax) ? withoutTimelessWrites(fieldVersions, text) : undefined;
   } catch (error) {
     if (error instanceof SyntaxError) return undefined;
     throw error;

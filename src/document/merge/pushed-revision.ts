@@ -113,11 +113,14 @@ export function reviewPushedRevision(pushed: PushedRevision, given: LeafMergeInp
   const { borrowed, named, parent } = pushed;
   const own = versionedPushedRevision(pushed, history);
   const live = leaves.filter(({ deleted, revision }) => !deleted && isLeafRevision(history.graph, revision));
-  const versionLeaves = () =>
-    live.map((leaf) => ({
+  let versioned: readonly (ResolvableLeaf & VersionedDocument)[] | undefined;
+  const versionLeaves = () => {
+    versioned ??= live.map((leaf) => ({
       ...leaf,
       ...(versionedSide(history, leaf) ?? unversioned(mergeableFieldsOf(leaf))),
     }));
+    return versioned;
+  };
   const parents = parent === undefined ? [] : [...new Set([parent, ...named])];
   const context = withRebuiltParents(given, parents, () => [{ ...pushed, ...own }, ...versionLeaves()]);
   const stored = context.leaves.find(({ revision }) => revision === parent);
@@ -149,7 +152,7 @@ export function reviewPushedRevision(pushed: PushedRevision, given: LeafMergeInp
     (side) => versionedSide(history, side, own.vector) ?? [],
   );
   const isComparable = bases.length > 0 && bases[0]!.vector.origin === own.vector.origin;
-  const detourResults = new Map(pushed.detourResults.map(([path, verdict]) => [JSON.stringify(path), verdict]));
+  const detourResults = new Map(pushed.detourResults.map(([path, result]) => [JSON.stringify(path), result]));
   const detours: Detour[] = [];
   const judge = (detour: Detour) => {
     detours.push(detour);
