@@ -80,7 +80,6 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
       onFault,
       onWritten,
       onDemand: lazyDeviceFunctions,
-      loadTexts: () => import('./on-demand-texts.ts'),
       sharing,
     };
     nodes.user = user ?? storage.notes.get(userKey);

@@ -9,7 +9,6 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { runBackupCommand } from '../../src/cli/backup.ts';
 import { runRestoreCommand } from '../../src/cli/restore.ts';
-import { openNode } from '../../src/node.ts';
 import { knownDefect } from '../support/known-defect.ts';
 import { LoneNode } from './lone-node.ts';
 import { type Note, patch } from './world.ts';
@@ -19,16 +18,9 @@ type Settings = Parameters<LoneNode['client']['createDatabase']>[1];
 const fields = { n: 'counter' } as const;
 
 async function openNotes(settings: Settings = {}) {
-  const world = new LoneNode();
-  world.node = await openNode({ memory: true, listen: '127.0.0.1:0', logLevel: 'error' });
-  onTestFinished(() => world.node.close());
-  await world.client.createDatabase('notes', settings);
+  const world = await LoneNode.withNotes(settings);
   /** `n` of each live side. An edit that stands in a conflict is kept. */
-  const values = async () => {
-    const answer = await world.fetch('/notes/job?open_revs=all', { headers: { accept: 'application/json' } });
-    const leaves = (await answer.json()) as { ok: Note & { _deleted?: true } }[];
-    return leaves.flatMap(({ ok }) => (ok._deleted ? [] : [ok.n]));
-  };
+  const values = async () => (await world.sidesOf<Note>('job')).map(({ n }) => n);
   return { world, values, atNode: world.client.database<Note>('notes') };
 }
 

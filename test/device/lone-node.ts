@@ -1,9 +1,9 @@
-/** One node without a socket, and devices in memory whose requests a test can watch and disturb. */
+/** One node in memory, and devices in memory whose requests a test can watch and disturb. */
 
 import { onTestFinished } from 'vitest';
 import { connect } from '../../src/client/client.ts';
 import { type DatabaseOptions, type DeviceOptions, memoryStorage, openDevice } from '../../src/device/device.ts';
-import type { TercetNode } from '../../src/node.ts';
+import { openNode, type TercetNode } from '../../src/node.ts';
 import { collect } from '../client/scene.ts';
 import { relayNews } from './news-relay.ts';
 import { type Note, ofDatabase } from './world.ts';
@@ -14,6 +14,23 @@ export class LoneNode {
   node!: TercetNode;
   readonly fetch: typeof fetch = (url, init) => this.node.fetch(url, init);
   readonly client = connect('http://localhost', { fetch: this.fetch });
+
+  /** Opens a node for one test, with the database `notes`. It listens, for commands that need an address. */
+  static async withNotes(settings: Parameters<LoneNode['client']['createDatabase']>[1]): Promise<LoneNode> {
+    const world = new LoneNode();
+    world.node = await openNode({ memory: true, listen: '127.0.0.1:0', logLevel: 'error' });
+    onTestFinished(() => world.node.close());
+    await world.client.createDatabase('notes', settings);
+    return world;
+  }
+
+  /** The live leaves of a document in `notes`, after all merges. */
+  async sidesOf<Body>(id: string): Promise<Body[]> {
+    await this.node.databases.get('notes').conflictsSettled();
+    const answer = await this.fetch(`/notes/${id}?open_revs=all`, { headers: { accept: 'application/json' } });
+    const leaves = (await answer.json()) as { ok: Body & { _deleted?: true } }[];
+    return leaves.flatMap(({ ok }) => (ok._deleted ? [] : [ok]));
+  }
 
   /** `line.fetch` stands between the device and the node. Each chunk on the waiting connection waits for `line.news`. */
   phone(name: string, options: DatabaseOptions<Note> & DeviceOptions = {}) {

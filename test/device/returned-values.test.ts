@@ -1,9 +1,10 @@
 /** The law of `merge` also holds for a device that hears of the rule after its edits: each field keeps each person's last write. */
 
 import fc from 'fast-check';
-import { expect, it, onTestFinished } from 'vitest';
-import { openNode } from '../../src/node.ts';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { DeviceReplica } from '../../src/device/storage/device-replica.ts';
 import { sizeOfRun } from '../cases.ts';
+import { knownDefect } from '../support/known-defect.ts';
 import { LoneNode } from './lone-node.ts';
 
 type Values = Partial<Record<(typeof names)[number], number | undefined>>;
@@ -16,23 +17,17 @@ const story = fc.record({
   earlierEdits: fc.constantFrom(0, 1, 10),
   offline: fc.array(fc.tuple(fc.constantFrom(...names), fc.constantFrom(0, 0, 1, undefined)), { maxLength: 8 }),
   atNode: fc.subarray([...names]),
+  laterFields: fc.constantFrom(0, 0, 100),
   isCreatedAgain: fc.constantFrom(false, false, false, true),
 });
 const fields = { votes: 'counter', labels: 'set' } as const;
 
 async function openNotes(settings: object = {}) {
-  const world = new LoneNode();
-  world.node = await openNode({ memory: true, listen: '127.0.0.1:0', logLevel: 'error' });
-  onTestFinished(() => world.node.close());
-  await world.client.createDatabase('notes', { strategy: 'multi-leader', ...settings });
+  const world = await LoneNode.withNotes({ strategy: 'multi-leader', ...settings });
   const switchToMerge = (more: object = {}) =>
     world.client.switchDatabase('notes', { strategy: 'multi-leader', resolver: 'merge', ...more });
-  const sidesOf = async (id: string) => {
-    await world.node.databases.get('notes').conflictsSettled();
-    const answer = await world.fetch(`/notes/${id}?open_revs=all`, { headers: { accept: 'application/json' } });
-    const leaves = (await answer.json()) as { ok: ReturnType<typeof bodyOf> & { _deleted?: true } }[];
-    return leaves.flatMap(({ ok }) => (ok._deleted ? [] : { ...ok, ...ok.box }));
-  };
+  const sidesOf = async (id: string) =>
+    (await world.sidesOf<ReturnType<typeof bodyOf>>(id)).map((side) => ({ ...side, ...side.box }));
   return { world, sidesOf, switchToMerge, server: world.client.database<Record<string, unknown>>('notes') };
 }
 
@@ -40,8 +35,13 @@ it.each([
   { from: {}, to: {}, validates: false },
   { from: {}, to: {}, validates: true },
   { from: {}, to: { fields }, validates: true },
+  { from: {}, to: { resolver: 'text' }, validates: false },
+  { from: { resolver: 'text' as const }, to: { resolver: 'text', fields }, validates: true },
   { from: { resolver: 'merge' as const }, to: { fields }, validates: false },
 ])('keeps each last write of a device that was offline during a switch: %j', async ({ from, to, validates }) => {
+  // Under `text`, the law must hold although Yjs fails to load.
+  const loading = vi.spyOn(DeviceReplica.prototype, 'loadRule').mockResolvedValue();
+  onTestFinished(() => loading.mockRestore());
   const { server, sidesOf, switchToMerge, world } = await openNotes(from);
   if (validates) await world.post('/notes', { _id: '_design/rules', validate_doc_update: 'function () {}' });
   const stories = fc
@@ -55,7 +55,7 @@ it.each([
   await notes.synced();
 
   await offline(async () => {
-    for (const { _id, isCreatedAgain, offline: edits, written } of stories) {
+    for (const { _id, isCreatedAgain, laterFields, offline: edits, written } of stories) {
       if (isCreatedAgain) {
         await notes.remove((await notes.get(_id))!);
         await notes.put({ _id, ...bodyOf(Object.assign(written, first)) });
@@ -64,6 +64,7 @@ it.each([
         if ({ ...first, ...written }[name] !== value) written[name] = value;
         await notes.update(_id, () => bodyOf({ ...first, ...written }) as object);
       }
+      if (laterFields > 0) await notes.update(_id, (now) => ({ ...now, ...Array(laterFields).fill(0) }));
     }
     await switchToMerge(to);
     for (const { _id, atNode } of stories)
@@ -125,4 +126,47 @@ it.each([{}, { fields: { ...fields, '*': 'latest' } }])('repeats no write whose 
   });
   await notes.sent();
   expect(await sidesOf('job')).toMatchObject([{ n: 9, votes: 2, added: 1 }]);
+});
+
+it.each([{}, { fields }])('keeps an attachment that was replaced, and has come back: %j', async (to) => {
+  const { server, switchToMerge, world } = await openNotes();
+  await server.put({ _id: 'job' });
+  await server.attach((await server.get('job'))!, 'plan', new Blob(['a']));
+  const { notes, offline } = world.phone('notes');
+  await notes.synced();
+  await offline(async () => {
+    for (const content of ['bb', 'a']) await notes.attach((await notes.get('job'))!, 'plan', new Blob([content]));
+    await switchToMerge(to);
+    await server.attach((await server.get('job'))!, 'plan', new Blob(['ccc']));
+  });
+  await notes.sent();
+  const sides = await world.sidesOf<{ _attachments: { plan: { length: number } } }>('job');
+  expect(sides.map(({ _attachments }) => _attachments.plan.length).sort()).toEqual([1, 3]);
+});
+
+it.each([{}, { fields }])('keeps a returned value through a refusal and a retry: %j', async (settings) => {
+  const { server, world } = await openNotes({ resolver: 'merge', ...settings });
+  await server.put({ _id: 'job', n: 0 });
+  await server.put({ _id: '_design/rules', validate_doc_update: "function () { throw { forbidden: 'Closed.' }; }" });
+  const { notes, offline } = world.phone('notes');
+  await notes.synced();
+  await offline(async () => {
+    for (const n of [1, 0]) await notes.update('job', () => ({ n }));
+  });
+  await notes.sent();
+  await server.remove((await server.get('_design/rules'))!);
+  await server.update('job', () => ({ n: 9 }));
+  await notes.retry(notes.sync.refused[0]!);
+  await notes.sent();
+  expect((await world.sidesOf<{ n: number }>('job')).map(({ n }) => n).sort()).toEqual([0, 9]);
+});
+
+it('known defect: keeps a returned value of a client that sends only its last revision, as PouchDB does', async () => {
+  const { server, sidesOf, world } = await openNotes({ resolver: 'merge' });
+  const { rev } = await server.put({ _id: 'job', plain: 0 });
+  await server.update('job', () => ({ plain: 9 }));
+  const _revisions = { start: 3, ids: ['c'.repeat(32), 'b'.repeat(32), rev.slice(2)] };
+  await world.post('/notes/_bulk_docs', { new_edits: false, docs: [{ _id: 'job', _revisions, plain: 0 }] });
+  const values = (await sidesOf('job')).map(({ plain }) => plain);
+  knownDefect(() => expect(values).toContain(0));
 });

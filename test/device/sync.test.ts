@@ -186,6 +186,18 @@ describe('the rights of a person', () => {
     expect(ben.notes.sync.refused).toEqual([]);
   });
 
+  it('keeps a value that was changed back before the person signed in', async () => {
+    const { name, remote } = await world.database();
+    await remote.put({ _id: 'settings', n: 0 });
+    await remote.update('settings', () => ({ n: 9 }));
+    const { device, notes } = world.phone(undefined, name);
+    for (const n of [0, 1, 0]) await notes.update('settings', () => ({ n }));
+    await device.signIn('ann', password);
+    await notes.sent();
+    const [conflict] = await collect(notes.conflicts());
+    expect(conflict?.sides.map(({ document }) => document.n).sort()).toEqual([0, 9]);
+  });
+
   it('follow sign-in and sign-out, and unsent edits wait for their author', async () => {
     const { name, remote } = await world.database({});
     const storage = memoryStorage();

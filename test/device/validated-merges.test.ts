@@ -295,6 +295,18 @@ describe.each(isLong ? layouts : layouts.slice(0, 4))('a $strategy database $set
     await ben.sync();
     expect(valuesOf(await sides(), 'a', 'b', 'col')).toEqual(['0,1,done']);
   });
+
+  it('takes a value that was changed back along to the own side', async () => {
+    const { ann, ben, sides } = await (await Board.open(strategy, rules)).card();
+    await ann.edit({ a: 1 }).push();
+    await ben.edit({ b: 1 }).pull();
+    for (const note of ['of Ben', '']) ben.edit({ note });
+    for (const col of ['next', 'doing', 'done']) ben.edit({ col });
+    await ben.sync();
+    await ann.edit({ a: 0, note: 'of Ann' }).push();
+    await ben.sync();
+    expect(valuesOf(await sides(), 'note')).toEqual(['', 'of Ann']);
+  });
 });
 
 describe.each(strategies)('a %s database', (strategy) => {

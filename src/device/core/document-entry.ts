@@ -58,7 +58,7 @@ export interface RefusedDocumentVersion extends DeviceDocumentVersion {
   readonly isContinued?: boolean;
   /** Only of a version that the nodes have lost: its path, with which it can return as the same revision. */
   readonly history?: string;
-  /** Only of a version that was made under `fields`: it and its first parents after `base`, from which a retry goes on. */
+  /** Only if a new edit of `base` would not tell all its writes: it and its first parents after `base`, from which a retry goes on. */
   readonly path?: readonly RevisionId[] | undefined;
   /** Those of the revision, if the device has since replaced some that nobody has. */
   readonly formerAttachments?: SyncedRevision['attachments'];
@@ -135,6 +135,8 @@ const revisionsLimit = 1_000;
 const branchesLimit = 250;
 /** A side that arrives late often comes from one of the last versions. */
 const recentVersions = 3;
+/** Once a node has all edits, `ownWrites` serve only the person's next saves. */
+const sentWritesMax = 64;
 
 export function findRevisionInDeviceEntry(
   { versions }: DeviceDocumentEntry,
@@ -252,6 +254,7 @@ export function replaceDeviceEntryGraph(entry: DeviceDocumentEntry, grown: Revis
     history: formatRevisionHistory(graph.nodes),
     sides: sides.length,
     refused: entry.refused?.filter(({ isContinued }) => !isContinued || unsent.length > 0),
+    ownWrites: unsent.length > 0 ? entry.ownWrites : entry.ownWrites?.slice(-sentWritesMax),
     versions: [...kept].flatMap((revision) => known.get(revision) ?? []),
     unsent: unsent.length > 0 ? unsent.map(({ revision }) => revision) : undefined,
   };

@@ -95,7 +95,7 @@ function applySave(entry: DeviceDocumentEntry, saving: DraftSave, context: Devic
   if (!refused) return applyToDocument(entry, saving, context);
   const { attachments, base, body, path } = refused;
   const flagged = entry.refused!.map((each) => (each === refused ? { ...each, isContinued: true } : each));
-  // Under `fields`, the save of a refused edit follows that edit, and not its base.
+  // The save of a refused edit with a path follows that edit, and not its base.
   if (path && entry.history.includes(base ?? '')) {
     const saved = applyToDocument({ ...reinstateRefusedEdit(entry, refused), refused: [] }, saving, context);
     return { ...saved, entry: { ...saved.entry, refused: flagged } };

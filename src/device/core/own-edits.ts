@@ -14,7 +14,8 @@ import {
 } from './document-entry.ts';
 import { applyDeviceEdit, type DeviceEdit, type DeviceEditResult, encodeUtf8 } from './edits.ts';
 
-const ownWritesMax = 64;
+/** The field versions of a revision have no room for more writes. */
+const ownWritesMax = 2_000;
 
 export function applyOwnEdit(
   stored: DeviceDocumentEntry,
@@ -25,7 +26,7 @@ export function applyOwnEdit(
   const [entry, edit] = merger.upgrade(merger.recordReturned(stored, context), given, context);
   const { deleted, parents } = edit;
   const parent = findRevisionInDeviceEntry(entry, parents[0]);
-  const changes = parent && !deleted ? listChangedFields(JSON.parse(parent.body), JSON.parse(edit.body)) : [];
+  const changes = parent && !deleted ? listChangedFields(writableFieldsOf(parent), writableFieldsOf(edit)) : [];
   const overwritten = parents.length === 1 ? merger.overwrittenSides(entry, parent, changes, context) : [];
   const ends = deleted ? parents.slice(1) : overwritten;
   const made = applyDeviceEdit(entry, { ...edit, parents: [...parents, ...overwritten] }, context);
@@ -63,6 +64,11 @@ export function changesNothing(entry: DeviceDocumentEntry, edit: DeviceEdit): bo
     attachments.length === kept.length &&
     attachments.every((stub) => kept.includes(stub))
   );
+}
+
+/** Attachments count as one more object, as they do in a merge. */
+export function writableFieldsOf({ attachments = [], body }: Pick<DeviceEdit, 'attachments' | 'body'>): unknown {
+  return { ...JSON.parse(body), _attachments: Object.fromEntries(attachments.map(({ blob, name }) => [name, blob])) };
 }
 
 /** The path is the JSON of each name, joined by commas. */

@@ -74,10 +74,12 @@ export function replicaChangeFromPull(
     const versions = entry.versions.map((each) => ({ ...each, isOwn: unsent?.includes(each.rev) }));
     changed.set(id, { ...entry, unsent, versions });
   }
+  const mayBeUnrecorded = pulled.isResumed || rule !== facts.rule;
   for (const [id, stored] of recordsFieldVersions(context) ? pages.pending : []) {
     const entry = changed.get(id) ?? stored;
     const ruled =
-      (pulled.mayRedo && context.merger.redo(entry, context)) || context.merger.recordReturned(entry, context);
+      (pulled.mayRedo && context.merger.redo(entry, context)) ||
+      (mayBeUnrecorded ? context.merger.recordReturned(entry, context) : entry);
     if (ruled !== entry) changed.set(id, ruled);
   }
   for (const [id, stored] of isAnother && fields ? pages.entries : []) {

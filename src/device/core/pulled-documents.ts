@@ -96,8 +96,8 @@ function joinedVersions(
 }
 
 /**
- * Makes a refused edit under `fields` unsent again, so that another edit can follow it. Its content may have other people's counts
- * from a merge, or some that a node has already. An edit of its base would count them twice.
+ * Makes a refused edit with a path unsent again, so that another edit can follow it. Its content may have other people's counts
+ * from a merge, or some that a node has already. An edit of its base would count them twice, and miss a value that has returned.
  */
 export function reinstateRefusedEdit(
   entry: DeviceDocumentEntry,

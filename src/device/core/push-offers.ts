@@ -98,13 +98,15 @@ export function applyPushRefusal(
     let base: RevisionId | undefined = revision;
     const path: RevisionId[] = [];
     for (; base && own.has(base); base = findRevisionGraphNode(graph, base)?.parents[0]) path.push(base);
+    // Only the field versions know of a value that several edits have changed and changed back.
+    const needsPath = path.some(wasMadeUnderFieldRules) || (path.length > 1 && version.marks !== undefined);
     refused.push({
       ...version,
       deleted,
       base,
       error,
       reason,
-      path: !deleted && path.some(wasMadeUnderFieldRules) ? path : undefined,
+      path: !deleted && needsPath ? path : undefined,
       ...(version.isLost && { history: encodeLeafHistory(graph, leaf) }),
     });
   }

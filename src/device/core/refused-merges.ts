@@ -26,6 +26,7 @@ import {
 import { mergedInto } from './draft-saves.ts';
 import { applyDeviceEdit } from './edits.ts';
 import type { DocumentPushOffer } from './push-offers.ts';
+import { withReturnedValues } from './returned-values.ts';
 
 /**
  * The edits stay unsent, so that the next push gets an answer about each of them alone. Undefined when no merge was refused, or
@@ -63,36 +64,42 @@ export function withdrawRefusedMerges(
   for (const node of withdrawn!.toReversed()) {
     const version = versionOf(node.revision);
     if (next && version && !version.isMerge)
-      next = redoEdit(next, [node, version, seenBy(entry, graph, node)], context);
+      next = redoEdit(next, { former: entry, edits: editsUpTo(entry, graph, node) }, context);
   }
   return next && { ...next, keptApart: liveLeavesKeyOf(next) };
 }
 
-/** The nearest ancestor that has its version. Only edits lie in between. */
-function seenBy(
-  entry: DeviceDocumentEntry,
-  graph: RevisionGraph,
-  node: RevisionGraphNode,
-): DeviceDocumentVersion | undefined {
-  for (let [parent] = node.parents; parent; [parent] = findRevisionGraphNode(graph, parent)?.parents ?? []) {
-    const version = findRevisionInDeviceEntry(entry, parent);
-    if (version) return version;
+/** An edit and its ancestors after the nearest one that has its version. These are all edits. */
+function editsUpTo(entry: DeviceDocumentEntry, graph: RevisionGraph, last: RevisionGraphNode): RevisionGraphNode[] {
+  const edits: RevisionGraphNode[] = [];
+  for (let node: RevisionGraphNode | undefined = last; node; ) {
+    edits.push(node);
+    const parent: RevisionId | undefined = node.parents[0];
+    node = parent && !findRevisionInDeviceEntry(entry, parent) ? findRevisionGraphNode(graph, parent) : undefined;
   }
-  return undefined;
+  return edits;
 }
 
 /** Undefined when the edit clashes with the own side, or has changed anything but fields. */
 function redoEdit(
   entry: DeviceDocumentEntry,
-  [node, edit, seen]: readonly [RevisionGraphNode, DeviceDocumentVersion, DeviceDocumentVersion | undefined],
+  { edits, former }: { readonly former: DeviceDocumentEntry; readonly edits: readonly RevisionGraphNode[] },
   context: DeviceWriteContext,
 ): DeviceDocumentEntry | undefined {
+  const node = edits[0]!;
+  const edit = findRevisionInDeviceEntry(former, node.revision)!;
+  const seen = findRevisionInDeviceEntry(former, edits.at(-1)!.parents[0]);
   const side = deviceEntryLiveLeaves(entry).find(({ isOwn }) => isOwn);
   const filesOf = ({ attachments = [] }: DeviceDocumentVersion) =>
     String(attachments.map(({ blob, name }) => blob + name));
   if (!side || !seen || node.deleted || node.parents.length > 1 || filesOf(edit) !== filesOf(seen)) return undefined;
   const body = mergedInto(side.body, { seen: seen.body, wanted: edit.body }, context);
   if (body === undefined) return undefined;
-  const again = { parents: [side.rev], body, attachments: side.attachments };
+  const again = withReturnedValues(
+    former,
+    edits,
+    { parents: [side.rev], body, attachments: side.attachments },
+    context,
+  );
   return applyDeviceEdit(entry, again, { ...context, ms: edit.ms ?? context.ms }).entry;
 }

@@ -22,8 +22,9 @@ import {
   findRevisionInDeviceEntry,
   recordsFieldVersions,
 } from './document-entry.ts';
+import type { DeviceEdit } from './edits.ts';
 import { deviceHistoryReaderOf } from './history-reader.ts';
-import { hashOfFieldValue } from './own-edits.ts';
+import { hashOfFieldValue, writableFieldsOf } from './own-edits.ts';
 
 /** Gives field versions to the unsent sides that have such fields. The revisions stay as they are, so a node may have them already. */
 export function recordReturnedValues(entry: DeviceDocumentEntry, context: DeviceWriteContext): DeviceDocumentEntry {
@@ -36,20 +37,39 @@ export function recordReturnedValues(entry: DeviceDocumentEntry, context: Device
   return versions.some((version, at) => version !== entry.versions[at]) ? { ...entry, versions } : entry;
 }
 
+/**
+ * An edit that takes the place of several, with those of their writes that its difference may miss.
+ * @param edits in a row, the latest first
+ */
+export function withReturnedValues(
+  entry: DeviceDocumentEntry,
+  edits: readonly RevisionGraphNode[],
+  edit: DeviceEdit,
+  context: DeviceWriteContext,
+): DeviceEdit {
+  const fields = writableFieldsOf(edit);
+  const hasValueOf = ({ after, path }: OwnWrite) =>
+    after === hashOfFieldValue(path.reduce(ownFieldIfJsonObject, fields), context);
+  const hidden = ownWritesIn(entry, edits, context).filter((write) => write.isHidden && hasValueOf(write));
+  return { ...edit, knownWrites: hidden.map(({ path }) => ({ path })) };
+}
+
 interface OwnWrite extends KnownWrite {
+  /** The hash of its value. */
+  readonly after: string;
   /** A comparison with the base of the edits may miss it. */
   readonly isHidden: boolean;
 }
 
 /** @param edits in a row, the latest first */
-export function ownWritesIn(
+function ownWritesIn(
   entry: DeviceDocumentEntry,
   edits: readonly RevisionGraphNode[],
   context: DeviceWriteContext,
 ): OwnWrite[] {
   const own = new Set(edits.map(({ revision }) => revision));
   const base = findRevisionInDeviceEntry(entry, edits.at(-1)?.parents[0]);
-  const fields: unknown = base && JSON.parse(base.body);
+  const fields = base && writableFieldsOf(base);
   return (entry.ownWrites ?? []).flatMap(([text, { after, before, rev }]) => {
     if (!own.has(rev)) return [];
     const path: string[] = JSON.parse(`[${text}]`);
@@ -57,7 +77,7 @@ export function ownWritesIn(
     // Only a base that was created here may be gone. The own writes then began with it.
     const hasReturned = after === (base ? hashOfFieldValue(first, context) : before);
     // An object that was replaced as a whole may have got some of its values back.
-    return { path, ancestor: rev, isHidden: hasReturned || isJsonObject(first) };
+    return { path, after, ancestor: rev, isHidden: hasReturned || isJsonObject(first) };
   });
 }
 

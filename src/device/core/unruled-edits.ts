@@ -18,7 +18,7 @@ import {
   replaceDeviceEntryGraph,
 } from './document-entry.ts';
 import { applyOwnEdit } from './own-edits.ts';
-import { ownWritesIn } from './returned-values.ts';
+import { withReturnedValues } from './returned-values.ts';
 
 /** Undefined when the entry stays as it is. */
 export function redoUnruledEdits(
@@ -34,7 +34,6 @@ export function redoUnruledEdits(
   const rest = buildRevisionGraph(graph.nodes.filter(({ revision }) => !own.has(revision)));
   const { attachments, body, draft, ms = context.ms, rev: formerRev } = last;
   const edits = graph.nodes.filter(({ revision }) => own.has(revision));
-  const knownWrites = ownWritesIn(entry, edits, context).flatMap(({ isHidden, path }) => (isHidden ? { path } : []));
-  const edit = { parents, body, attachments, draft, formerRev, knownWrites };
+  const edit = withReturnedValues(entry, edits, { parents, body, attachments, draft, formerRev }, context);
   return applyOwnEdit(replaceDeviceEntryGraph(entry, rest), edit, { ...context, ms }).entry;
 }

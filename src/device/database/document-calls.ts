@@ -8,7 +8,8 @@ import { idAndRevisionOf } from '../../client/id-and-revision.ts';
 import { randomHex } from '../../client/random-ids.ts';
 import { attachmentUrlPath } from '../../client/url-paths.ts';
 import { deviceEntryLiveLeaves, findRevisionInDeviceEntry, presentRevisionOf } from '../core/document-entry.ts';
-import { applyDeviceEdit, parentRevisionsForEdit } from '../core/edits.ts';
+import { parentRevisionsForEdit } from '../core/edits.ts';
+import { applyOwnEdit } from '../core/own-edits.ts';
 import { loadAttachmentContent } from '../sync/attachment-contents.ts';
 import { checkBodyInView, type DeviceDatabaseView } from './database-views.ts';
 import {
@@ -169,7 +170,12 @@ export function createDeviceDocumentCalls<Body extends object>(
           if (!parents) throw updateConflictError();
           const { attachments = [], body = '{}' } = findRevisionInDeviceEntry(entry, base) ?? {};
           const others = attachments.filter((each) => each.name !== name);
-          return applyDeviceEdit(entry, { parents, body, attachments: [...others, stub] }, context);
+          // The body stays as it is stored, so its parent needs no upgrade.
+          return applyOwnEdit(
+            entry,
+            { parents, body, attachments: [...others, stub] },
+            { ...context, upgradedBodyOf: undefined },
+          );
         });
         options.onProgress?.(stub.length, stub.length);
         return { id, rev };

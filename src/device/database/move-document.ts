@@ -8,7 +8,7 @@ import { parseStoredJson } from '../../document/json/stored-json.ts';
 import type { SyncedRevision } from '../../sync/core/synced-document.ts';
 import { deviceEntryLiveLeaves } from '../core/document-entry.ts';
 import { canonicalDocumentBodyOf } from '../core/edits.ts';
-import type { DeviceReplica } from '../storage/device-replica.ts';
+import { loadTextMergeRule } from '../storage/device-replica.ts';
 import { loadAttachmentContent } from '../sync/attachment-contents.ts';
 import { checkBodyInView } from './database-views.ts';
 import { checkDeviceDocumentId, documentNotFoundError, updateConflictError } from './input-checks.ts';
@@ -42,10 +42,9 @@ export async function moveDocumentToDatabase({ from, id, opened, target }: Move,
     if (others.length > 0) throw updateConflictError(`Resolve the conflict of "${id}" first.`);
     const [present] = deviceEntryLiveLeaves(replica.pages.entry(id));
     // An equal document is the copy of a move that broke off.
-    if (present && (await contentFingerprint(source, present)) === (await contentFingerprint(source, original)))
-      copied = present.rev;
+    if (present && (await contentFingerprint(present)) === (await contentFingerprint(original))) copied = present.rev;
     else {
-      const body = await presentBody(source, original);
+      const body = await presentBody(original);
       await checkBodyInView(view, body);
       const attachments: IncomingDocumentWrite['attachments'][number][] = [];
       for (const stub of original.attachments ?? []) {
@@ -75,14 +74,14 @@ export async function moveDocumentToDatabase({ from, id, opened, target }: Move,
 }
 
 /** The CRDT state of a shared text has all deleted words, which the readers of the target must not see. */
-async function presentBody({ options }: DeviceReplica, { body }: SyncedRevision): Promise<string> {
+async function presentBody({ body }: SyncedRevision): Promise<string> {
   const fields = parseStoredJson(body);
   if (typeof fields.text !== 'string') return body;
-  const texts = typeof fields.yjs === 'string' ? (await options.loadTexts()).textMergeFunctions : undefined;
+  const texts = typeof fields.yjs === 'string' ? (await loadTextMergeRule()).textMergeFunctions : undefined;
   return canonicalDocumentBodyOf({ ...fields, yjs: texts?.yjsStateForCopy(fields) });
 }
 
-async function contentFingerprint(replica: DeviceReplica, version: SyncedRevision): Promise<string> {
+async function contentFingerprint(version: SyncedRevision): Promise<string> {
   const files = version.attachments?.map(({ blob, name }) => `${blob} ${name}`) ?? [];
-  return JSON.stringify([await presentBody(replica, version), files.sort()]);
+  return JSON.stringify([await presentBody(version), files.sort()]);
 }

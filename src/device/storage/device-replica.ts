@@ -41,7 +41,6 @@ export interface DeviceReplicaOptions {
   readonly upgradedBodyOf?: DeviceWriteContext['upgradedBodyOf'];
   readonly isOutOfTouch?: () => boolean;
   readonly author?: () => string | undefined;
-  readonly loadTexts: () => Promise<{ readonly textMergeFunctions: TextMergeFunctions }>;
   readonly onFault: (error: unknown) => void;
   /** Tells the other tabs. */
   readonly onWritten: (space: string) => void;
@@ -51,6 +50,9 @@ type Decide = (pages: DeviceReplicaPageIndex, context: DeviceWriteContext) => De
 
 /** So many pages are parsed in a few milliseconds. */
 const limit = 8;
+
+/** Yjs is large, so a page loads it only for texts. */
+export const loadTextMergeRule = () => import('../../document/text/text-merge-rule.ts');
 
 /** Listeners get the ids that have changed. */
 export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
@@ -162,9 +164,9 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
 
   /** Loads Yjs if the rule needs it. While that fails, edits are stored as plain texts, and the nodes merge them. */
   async loadRule(ofDatabase = this.pages.facts.rule): Promise<void> {
-    const { loadTexts, onFault, resolver = ofDatabase } = this.options;
+    const { onFault, resolver = ofDatabase } = this.options;
     if (!this.#textRule && resolver === 'text')
-      await loadTexts().then(({ textMergeFunctions }) => {
+      await loadTextMergeRule().then(({ textMergeFunctions }) => {
         this.#textRule = textMergeFunctions;
       }, onFault);
   }

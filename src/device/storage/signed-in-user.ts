@@ -41,8 +41,10 @@ export async function transferAnonymousEdits({ from, to }: Record<'from' | 'to',
     if (content) await to.files.add('', content);
   }
   if (entries.length > 0)
-    await to.change((pages) => ({
-      entries: entries.map((entry) => mergeDeviceDocumentEntries(pages.entry(entry.id), entry)),
+    await to.change((pages, context) => ({
+      entries: entries.map((entry) =>
+        mergeDeviceDocumentEntries(pages.entry(entry.id), context.merger.recordReturned(entry, context)),
+      ),
     }));
   const handed = new Set(entries);
   await clearDeviceReplica(from, (entry) => hasUnsentOrRefusedEdits(entry) && !handed.has(entry));

@@ -117,23 +117,43 @@ export function computeEditFieldVersions(
   const context = { ...author, writeId: writeIdOfRevision(revision, digest), replaced, writes: 0 };
   const fields = subfieldVectorsAfterEdit(parents, value, '', context);
   const sources = parents.map(({ vector }) => vector);
-  let vector = buildObjectVersionVector(emptyVersionVector, sources, value, fields);
-  for (const { ancestor = revision, path } of knownWrites)
-    vector = withWriteAt({ ...parents[0]!, value, vector }, path, writeIdOfRevision(ancestor, digest));
-  return { ...vector, origin: sources[0]!.origin };
+  const vector = buildObjectVersionVector(emptyVersionVector, sources, value, fields);
+  const writes = knownWrites.map(({ ancestor = revision, path }) => ({
+    path,
+    writeId: writeIdOfRevision(ancestor, digest),
+  }));
+  return { ...withWrites({ ...parents[0]!, value, vector }, writes), origin: sources[0]!.origin };
 }
 
-/** Makes a write the last one of a field, of each object on its path, and of all fields inside it. */
-function withWriteAt(object: VersionedField, path: readonly string[], writeId: FieldWriteId): FieldVersionVector {
-  const names = path.length > 0 ? path.slice(0, 1) : [...versionedFieldNamesOf([object])];
-  if (names.length === 0) return object.vector;
-  const isOther = (each: FieldWriteId) => !each.startsWith(writeId);
-  const written = names.map((name) => {
-    const inner = withWriteAt(versionedSubfieldOf(object, name), path.slice(1), writeId);
-    const past = truncateFieldWriteHistory(listVersionVectorWriteIds(inner).filter(isOther));
-    return [name, inner.heads.every(isOther) ? { ...inner, heads: [writeId], past } : inner];
-  });
+interface WriteAtPath {
+  readonly path: readonly string[];
+  readonly writeId: FieldWriteId;
+}
+
+/** Makes each write in turn the last one of its field, of each object on its path, and of all fields inside it. */
+function withWrites(object: VersionedField, writes: readonly WriteAtPath[]): FieldVersionVector {
+  const byName = new Map<string, WriteAtPath[]>();
+  for (const { path, writeId } of writes)
+    for (const name of path.length > 0 ? path.slice(0, 1) : versionedFieldNamesOf([object])) {
+      if (!byName.has(name)) byName.set(name, []);
+      byName.get(name)!.push({ path: path.slice(1), writeId });
+    }
+  if (byName.size === 0) return object.vector;
+  const written = Array.from(byName, ([name, inner]) => [
+    name,
+    inner.reduce(withLastWrite, withWrites(versionedSubfieldOf(object, name), inner)),
+  ]);
   return { ...object.vector, members: { ...object.vector.members, ...Object.fromEntries(written) } };
+}
+
+function withLastWrite(vector: FieldVersionVector, { writeId }: WriteAtPath): FieldVersionVector {
+  const isOther = (each: FieldWriteId) => !each.startsWith(writeId);
+  if (!vector.heads.every(isOther)) return vector;
+  return {
+    ...vector,
+    heads: [writeId],
+    past: truncateFieldWriteHistory(listVersionVectorWriteIds(vector).filter(isOther)),
+  };
 }
 
 function subfieldVectorsAfterEdit(
