@@ -26,6 +26,7 @@ import {
   findRevisionInDeviceEntry,
   mergeSidesByRule,
   presentRevisionOf,
+  recordsFieldVersions,
   replaceDeviceEntryGraph,
 } from './document-entry.ts';
 import { applyDeviceEdit, canonicalDocumentBodyOf, type DeviceEdit, parentRevisionsForEdit } from './edits.ts';
@@ -92,7 +93,7 @@ function plainBody(body = '{}'): string {
 
 function applySave(entry: DeviceDocumentEntry, saving: DraftSave, context: DeviceWriteContext): Saved {
   const refused = entry.refused?.find(({ rev }) => rev === saving.rev);
-  if (!refused) return applyToDocument(entry, saving, context);
+  if (!refused || lastSaveIn(entry, saving)) return applyToDocument(entry, saving, context);
   const { attachments, base, body, path } = refused;
   const flagged = entry.refused!.map((each) => (each === refused ? { ...each, isContinued: true } : each));
   // The save of a refused edit with a path follows that edit, and not its base.
@@ -100,7 +101,6 @@ function applySave(entry: DeviceDocumentEntry, saving: DraftSave, context: Devic
     const saved = applyToDocument({ ...reinstateRefusedEdit(entry, refused), refused: [] }, saving, context);
     return { ...saved, entry: { ...saved.entry, refused: flagged } };
   }
-  if (lastSaveIn(entry, saving)) return applyToDocument(entry, saving, context);
   const parents = deletionOf(entry) ?? (base ? [base] : []);
   const edit = { parents, body: unrounded(saving.wanted, body), attachments, draft: saving.step?.[0] };
   const next = { ...entry, refused: flagged };
@@ -121,7 +121,7 @@ function lastSaveIn({ history }: DeviceDocumentEntry, { earlier }: DraftSave): D
 
 function applyToDocument(entry: DeviceDocumentEntry, saving: DraftSave, context: DeviceWriteContext): Saved {
   const { earlier, isClash, named, rev, seen, shown, step, wanted } = saving;
-  const { merger, rule } = context;
+  const { merger } = context;
   const draft = step?.[0];
   const last = lastSaveIn(entry, saving);
   const side = findDescendantLeaf(entry, last?.rev ?? rev);
@@ -155,7 +155,7 @@ function applyToDocument(entry: DeviceDocumentEntry, saving: DraftSave, context:
   if (branch) return applyOwnEdit({ ...entry, versions: [...entry.versions, parent] }, branch, context);
   const source = findRevisionInDeviceEntry(entry, rev) ?? side;
   // A merge adds up the changes of counters, sets and texts. So the branch leaves out those that the earlier saves have.
-  const first = last && rule && earlier?.first;
+  const first = last && recordsFieldVersions(context) && earlier?.first;
   const rest = first && mergedInto(first, { seen: merger.withValuesOf(seen, first, context), wanted }, context);
   const body = unrounded(rest || wanted, source?.body);
   return applyOwnEdit(entry, { parents: rev ? [rev] : [], body, attachments: source?.attachments, draft }, context);

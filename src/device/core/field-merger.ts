@@ -70,8 +70,10 @@ export function createFieldMerger(writer?: string): FieldMerger {
  */
 function mergeSave(
   bodies: readonly string[],
-  { digest, rule = 'merge', rules }: DeviceWriteContext,
+  { digest, lacksTextRule, rule = 'merge', rules }: DeviceWriteContext,
 ): string | undefined {
+  // `latest` would choose one of two texts, which a node can merge.
+  if (lacksTextRule && new Set(bodies.map((body) => JSON.parse(body).text)).size > 2) return undefined;
   const graph = parseRevisionHistory('2-b<1-a 2-a 1-a');
   const versions = bodies.map((body, at) => ({ rev: graph.nodes[at]!.revision, body }));
   const history = deviceHistoryReaderOf({ id: '', history: '', sides: 2, versions }, graph, { digest, rules });

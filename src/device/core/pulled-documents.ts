@@ -103,7 +103,7 @@ export function reinstateRefusedEdit(
   entry: DeviceDocumentEntry,
   { attachments, base, body, formerAttachments = attachments, marks, path, rev }: RefusedDocumentVersion,
 ): DeviceDocumentEntry {
-  const versions = [{ rev, body, marks, attachments: formerAttachments }];
+  const versions = [{ rev, body, marks, attachments: formerAttachments, isOwn: true }];
   const other = { id: entry.id, history: `${path!.join(' ')}<${base ?? ''}`, sides: 0, versions, unsent: path };
   return { ...mergeDeviceDocumentEntries({ ...entry, refused: [] }, other), refused: entry.refused, cut: entry.cut };
 }

@@ -1,7 +1,7 @@
 /**
  * Finds the fields that a person changed and changed back in edits whose field versions are missing, mostly because the device had
- * not heard of the rule. A node compares such an edit with its base, would miss these writes, and
- * would let a concurrent value replace them. The entry's `ownWrites` still know them.
+ * not heard of the rule. A node compares such an edit with its base, would miss these writes, and would let a concurrent value replace
+ * them. The entry's `ownWrites` still know them.
  */
 
 import type { RevisionId } from '../../document/graph/revision.ts';
