@@ -103,6 +103,7 @@ export class ErasureTask extends BackgroundTask {
         const isComplete = await this.#eraseRecords(database, number);
         numbers.push(number);
         if (isComplete) updates.push(putJsonRecordOperation(erasureRecordKey(number), record));
+        else log.warn({ database: database.name }, 'an erasure will be repeated, because an owner does not answer');
       } catch (error) {
         if (!database.isRetired) failures.push(error);
       }

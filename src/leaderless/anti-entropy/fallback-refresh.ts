@@ -27,6 +27,8 @@ export async function refreshFallbackReplica(
           : await applier.sendGrave(self, set, id, grave);
       if (!isStored || silent.length === set.owners.length)
         throw failure('service_unavailable', `The owners of ${set.database.name} have not sent its present documents.`);
+      // A replica keeps a tombstone that equals the grave until its own collection, and only owners collect.
+      if (grave !== undefined) await set.database.leaderless?.forgetTombstones(new Map([[id, grave]]));
     }
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Empties the tombstones whose contents an owner has forgotten, for the node's erasure task. Replicas forget at different times, and
- * a fallback node never does. An operator who searches one owner for a person's data cannot find these contents, and so cannot purge them.
+ * Empties the tombstones whose contents an owner has forgotten, for the node's erasure task. Replicas forget at different times.
+ * An operator who searches one owner for a person's data cannot find these contents, and so cannot purge them.
  *
  * The tombstones themselves stay, because a reader of this replica may not have seen the deletion yet.
  */
