@@ -61,6 +61,12 @@ export async function takeBackup(world: World, random: SeededRandom): Promise<Ba
   return backup;
 }
 
+/** For a cluster that is well. A backup rightly names a replica that one node has set aside as a gap, until the operator deletes it. */
+export async function takeBackupAtRest(world: World, random: SeededRandom): Promise<Backup | undefined> {
+  const backup = await takeBackup(world, random);
+  return backup ?? ((await Operator.of(world).deleteNodeLocalCopies()) ? takeBackup(world, random) : undefined);
+}
+
 /** An earlier backup, or else a new one. */
 export async function someBackup(world: World, random: SeededRandom): Promise<Backup | undefined> {
   const { whole } = backupsOf(world);

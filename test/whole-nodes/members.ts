@@ -35,11 +35,11 @@ export async function changeMembers(
   isDone: (kinds: ReadonlyMap<string, string>) => boolean,
 ): Promise<void> {
   await world.despiteFaults(async () => {
-    const { code, said } = await Operator.of(world).run(
-      runClusterMembershipCommand,
-      random.pick(world.cluster.members),
-      ...words,
-    );
+    const operator = Operator.of(world);
+    const run = () => operator.run(runClusterMembershipCommand, random.pick(world.cluster.members), ...words);
+    let { code, said } = await run();
+    if (said.includes('which other nodes do not copy') && (await operator.deleteNodeLocalCopies()))
+      ({ code, said } = await run());
     // The list of a follower may lack the last promotion for a moment.
     const wasPromoted = words[0] === 'promote' && said.includes(`${words[1]} is a voter already`);
     return code === 0 || wasPromoted || isDone(await kindsOfMembers(world))

@@ -2,13 +2,14 @@
 
 import type { SeededRandom } from '../../simulation/random.ts';
 import { runStatusCommand } from '../../src/cli/status.ts';
+import { OptionsError } from '../../src/config/config.ts';
 import { admin } from './machines/cluster.ts';
 import { replaceProperties } from './machines/held-process.ts';
 import type { Host } from './machines/host.ts';
 import type { Excuse } from './model/broken-promise.ts';
 import { copyMsMax } from './model/contact.ts';
 import { tokensAt } from './replicas.ts';
-import type { World } from './world.ts';
+import { isOk, type World } from './world.ts';
 
 type Command = (words: readonly string[]) => Promise<number>;
 
@@ -81,7 +82,9 @@ export class Operator {
   async insist(command: Command, random: SeededRandom, ...words: readonly string[]): Promise<void> {
     const world = this.#world;
     await world.despiteFaults(async () => {
-      const { code, printed, said } = await this.run(command, random.pick(world.cluster.members), ...words);
+      const { code, printed, said } = await this.run(command, random.pick(world.cluster.members), ...words).catch(
+        exitOfRefusal,
+      );
       return code === 0 ? undefined : `tercet ${nameOf(command)} exits with ${code}: ${said}${printed}`;
     });
   }
@@ -108,6 +111,25 @@ export class Operator {
       await this.untilWell();
       if (!hadFaults()) return contact.noteCalm(sinceMs);
     }
+  }
+
+  /**
+   * A node that was cut off or killed may have kept a replica under another name. No law counts its writes as kept.
+   * @returns whether there was one
+   */
+  async deleteNodeLocalCopies(databases?: readonly string[]): Promise<boolean> {
+    const world = this.#world;
+    const isCopy = (name: string) =>
+      databases?.some((own) => name.startsWith(`${own}-local-`)) ?? name.includes('-local-');
+    let hasFound = false;
+    for (const host of world.cluster.members) {
+      const listed = await world.ask('admin', host, 'GET /_all_dbs');
+      for (const name of isOk(listed) ? listed.json.filter(isCopy) : []) {
+        await world.ask('admin', host, `DELETE /${name}`);
+        hasFound = true;
+      }
+    }
+    return hasFound;
   }
 
   /** Members and disks change one at a time. */
@@ -153,6 +175,12 @@ export class Operator {
       );
     }
   }
+}
+
+/** The program prints such an error, as when a command needs a node that does not answer. */
+function exitOfRefusal(error: unknown) {
+  if (!(error instanceof OptionsError)) throw error;
+  return { code: 2, printed: '', said: error.message };
 }
 
 /** `runSwitchStrategyCommand` is typed as `tercet switch`. */

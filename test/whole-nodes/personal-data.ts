@@ -117,16 +117,6 @@ export class PersonalData {
     }
   }
 
-  /** A node that was cut off or killed may have kept a replica under another name. */
-  async deleteNodeLocalCopies(): Promise<void> {
-    const world = this.#world;
-    for (const host of world.cluster.members) {
-      const names: string[] = (await world.ask('admin', host, 'GET /_all_dbs')).json;
-      for (const name of names.filter((each) => this.databases.some((own) => each.startsWith(`${own}-local-`))))
-        await world.ask('admin', host, `DELETE /${name}`);
-    }
-  }
-
   #marker(place: string): string {
     const marker = `${this.name}:${place}:secret`;
     if (!this.markers.includes(marker)) this.markers.push(marker);

@@ -1,7 +1,7 @@
 /** The operator takes a backup, and restores one of its databases under another name. */
 
 import { runRestoreCommand } from '../../../src/cli/restore.ts';
-import { takeBackup } from '../backups.ts';
+import { takeBackup, takeBackupAtRest } from '../backups.ts';
 import { BrokenPromise } from '../model/broken-promise.ts';
 import { Operator } from '../operator.ts';
 import { agreedLeaves, namesOf } from '../replicas.ts';
@@ -32,7 +32,7 @@ export const step: Step = {
     world.keep(`backup of ${database.name}`, () =>
       world.endings.check.push(async () => {
         const law = 'a restored backup equals its source';
-        const last = await takeBackup(world, random);
+        const last = await takeBackupAtRest(world, random);
         if (last === undefined) throw new BrokenPromise(law, 'A cluster that is well gives no whole backup.');
         await restoreCopy(last.file, `last-${copy}`);
         const read = async (name: string) => namesOf(await agreedLeaves(world, database, name)).join(', ');

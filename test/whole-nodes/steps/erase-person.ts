@@ -34,7 +34,7 @@ export const step: Step = {
     returner.provider.connect();
     await world.time.wait(3_000);
     for (const { leave } of [stayer, returner]) leave();
-    world.endings.send.push(() => person.deleteNodeLocalCopies());
+    world.endings.send.push(() => Operator.of(world).deleteNodeLocalCopies(person.databases));
     const markers = world.keep('erased texts', () => {
       const all: string[] = [];
       world.endings.check.push(async () => {

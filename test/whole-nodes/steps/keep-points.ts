@@ -15,7 +15,7 @@ import { verifyPoints } from '../../../src/backup/points/verify-points.ts';
 import { runRestoreCommand } from '../../../src/cli/restore.ts';
 import { createDirectoryObjectStore } from '../../../src/objects/directory-object-store.ts';
 import type { ObjectStore } from '../../../src/objects/object-store.ts';
-import { pointsDirectoryOf, takeBackup } from '../backups.ts';
+import { pointsDirectoryOf, takeBackupAtRest } from '../backups.ts';
 import { admin } from '../machines/cluster.ts';
 import { BrokenPromise } from '../model/broken-promise.ts';
 import { Operator } from '../operator.ts';
@@ -101,7 +101,7 @@ export class PointsTarget {
       await world.insist('admin', `PUT /_users/${bookmarkId}`, { page: random.hex(4) });
       return (await backup.runOnce()) ? undefined : 'a cluster that is well gives no complete point';
     });
-    const full = await takeBackup(world, random);
+    const full = await takeBackupAtRest(world, random);
     if (full === undefined) throw new BrokenPromise(law, 'A cluster that is well gives no whole backup.');
     const [inPoint, inFile] = [
       await this.#describe(await this.#saveAsFile(undefined)),
