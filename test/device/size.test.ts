@@ -44,7 +44,7 @@ it.for(Object.keys(bundlers))(
       for (const [, path] of code.matchAll(/\b(?:from|import) ?["']([^"']+\.js)["']/g)) first.add(basename(path!));
     }
     await annotate(`${bytes} bytes in ${first.size} files`);
-    expect(readdirSync(site).length, 'Yjs and queries come on demand').toBeGreaterThan(first.size + 1);
+    expect(readdirSync(site).length, 'Yjs and queries come on demand').toBeGreaterThan(first.size + 2);
     expect(bytes).toBeLessThanOrEqual(100 * 1_024);
   },
 );
