@@ -273,6 +273,27 @@ it('a point has the writes that only another node had when it began', () =>
     main.extraSyncMs = 0;
   }));
 
+it('points and status name a replica that another node has set aside, until it is deleted', () =>
+  onThreeNodes(async (world) => {
+    const operator = Operator.of(world);
+    const [main, other] = world.cluster.members as [Host, Host];
+    await create(world, 'notes', { strategy: 'multi-leader' });
+    const chain = openChain(world, main.url);
+    await operator.untilCalm();
+    await chain.take();
+    await operator.fault(async () => {
+      const heal = world.network.cut((...ends) => ends.includes(`${other.name}.test`) && !ends.includes('admin'));
+      await world.insist('admin', 'DELETE /notes', undefined, 404);
+      await world.ask('admin', other, 'PUT /notes/late', {});
+      heal();
+    });
+    await operator.untilCalm();
+    for (const _ of [1, 2]) expect((await chain.take()).behind).toEqual([expect.stringContaining('notes-local-')]);
+    expect((await operator.run(runStatusCommand, main)).printed).toContain('One lost disk would destroy notes-local-');
+    await operator.deleteNodeLocalCopies();
+    expect((await chain.take()).behind).toEqual([]);
+  }));
+
 it('a point has the record of an attachment in the bucket, and its bytes after a move back', () =>
   expectToHoldOn(
     [undefined, undefined, undefined],
