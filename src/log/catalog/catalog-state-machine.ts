@@ -16,6 +16,8 @@ import { usesLogReplication, usesPullReplication } from '../../config/strategies
 import type { Database } from '../../database/database.ts';
 import type { CreateDatabaseOptions, Databases, DatabaseToSwapIn } from '../../database/databases.ts';
 import type { DatabaseReplicationConfig, ReplicationStrategyChoice } from '../../database/model.ts';
+import type { DatabaseSettings } from '../../database/settings.ts';
+import { applyDatabaseSettingsChange } from '../../database/writing/local-store-write-path.ts';
 import { assert } from '../../errors/errors.ts';
 import { clusterRaftGroupNumber } from '../group/group-numbers.ts';
 import type { LogPosition } from '../group/raft/log-entry.ts';
@@ -232,15 +234,19 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
     if (this.replicaOf(descriptor) === undefined) {
       await this.freeName(name, usesPullReplication(choice) && this.#region() !== undefined ? identity : undefined);
       await databases.create(name, this.createOptions(descriptor), settings);
-    } else await this.#adopt(descriptor);
+    } else await this.#adopt(descriptor, settings);
     this.#names.set(reference, name);
   }
 
   /** Makes a node-local database the replica of one of the group. It keeps its content and its incarnation. */
-  async #adopt(descriptor: CatalogDatabaseDescriptor): Promise<void> {
+  async #adopt(descriptor: CatalogDatabaseDescriptor, settings?: Partial<DatabaseSettings>): Promise<void> {
     const { databases, store } = this.#context;
     const { name } = descriptor;
-    const { incarnation } = databases.get(name);
+    const database = databases.get(name);
+    // The settings come first: after a crash, the entry is skipped if the database is adopted already.
+    if (settings !== undefined)
+      await database.submitPastGate((batch) => applyDatabaseSettingsChange(batch, settings, database.batchContext));
+    const { incarnation } = database;
     const { replication } = this.createOptions(descriptor);
     const placed = [{ name, number: databases.numberOf(name), incarnation, replication }];
     await databases.exchange({ placed, dropped: [] }, async (operations) => {

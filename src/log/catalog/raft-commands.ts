@@ -89,7 +89,7 @@ export type RaftCommand =
       /** The identity of the database. Each node takes its incarnation from it; see replication-choice.ts. */
       readonly incarnation: string;
       readonly replication: ReplicationStrategyChoice;
-      /** Holds from the first write on. Nodes before 0.5.0 and adopted databases lack it, so an entry `settings` repeats it. */
+      /** Holds from the first write on. Nodes before 0.5.0 ignore it, and so does a node of 0.5.0 that adopts a database. */
       readonly settings?: Partial<DatabaseSettings> | undefined;
     }
   | { readonly kind: 'drop'; readonly database: DatabaseRaftRef }
