@@ -1,6 +1,6 @@
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { documentEdit, writeDocument } from '../../test/support/memory-database.ts';
-import { ScriptedRaftLog } from '../../test/support/scripted-log.ts';
+import { applyEntriesInBatches, openScriptedFollower, ScriptedRaftLog } from '../../test/support/scripted-log.ts';
 import { resolvePerUserConfig } from '../config/per-user-settings.ts';
 import { defaultReplicationStrategy } from '../database/replication-default.ts';
 import { adminsOnlySecurity } from '../database/settings.ts';
@@ -8,14 +8,17 @@ import { failure } from '../errors/errors.ts';
 import { createLogger } from '../runtime/pino-logger.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { ownerOfPerUserDatabase, perUserDatabaseNameOf } from './ownership.ts';
-import { UserDatabaseProvisioner } from './user-database-provisioner.ts';
+import { UserDatabaseProvisioner, type UserDatabaseProvisionerContext } from './user-database-provisioner.ts';
 
 const idOf = (user: string) => `org.couchdb.user:${user}`;
 const ofAnna = 'userdb-616e6e61';
 const anna = { names: ['anna'], roles: ['_admin'] };
+const usualReplication: ReturnType<UserDatabaseProvisionerContext['replicationOf']> = {
+  choice: defaultReplicationStrategy,
+};
 const until = (condition: () => boolean) => vi.waitUntil(condition, { timeout: 15_000, interval: 5 });
 
-async function opened(settings: Record<string, string> = {}) {
+async function opened(settings: Record<string, string> = {}, replication = usualReplication) {
   const group = new ScriptedRaftLog();
   const { cluster, databases } = await group.openLeader();
   await cluster.createSystemDatabase('_users');
@@ -31,7 +34,7 @@ async function opened(settings: Record<string, string> = {}) {
         },
       },
       section: () => resolvePerUserConfig(new Map(Object.entries({ enable: 'true', ...settings })), undefined),
-      replicationOf: () => ({ choice: defaultReplicationStrategy }),
+      replicationOf: () => replication,
       clock: { ...systemClock, after },
       log: createLogger('silent', 'n1'),
     });
@@ -39,6 +42,17 @@ async function opened(settings: Record<string, string> = {}) {
     return provisioner;
   };
   return { after, cluster, databases, group, newProvisioner, users: databases.get('_users') };
+}
+
+/** @returns a function that gives the log a leader again */
+function loseLeaderAfter(group: ScriptedRaftLog, entryCount: number): () => void {
+  const { answer, entries } = group;
+  const last = entries.length + entryCount;
+  group.answer = (entry, rule) => {
+    group.leads = entry.index <= last;
+    return group.leads ? answer(entry, rule) : { kind: 'rejected', reason: 'not_leader', leader: undefined };
+  };
+  return () => Object.assign(group, { answer, leads: true });
 }
 
 test.each(['anna', '김민수', 'أمل', '😀', '\tx', '\ufeffa'])('the database of %j names its user', (user) => {
@@ -52,23 +66,44 @@ test.each(['userdb-', 'userdb-6', 'userdb-61x', 'userdb-ff', 'other-61'])('%s is
 test.each([0, 1, 2])('the next leader finishes the work of one that was lost after %d entries', async (count) => {
   const { databases, group, newProvisioner, users } = await opened();
   await writeDocument(users, idOf('anna'), {});
-  const { answer, entries } = group;
-  const last = entries.length + count;
-  group.answer = (entry, rule) => {
-    group.leads = entry.index <= last;
-    return group.leads ? answer(entry, rule) : { kind: 'rejected', reason: 'not_leader', leader: undefined };
-  };
+  const elect = loseLeaderAfter(group, count);
   const first = newProvisioner();
   first.start();
   await until(() => !group.leads);
   await first.close();
   const members = databases.has(ofAnna) ? databases.get(ofAnna).security().members : undefined;
   expect(members).toEqual([undefined, adminsOnlySecurity.members, anna][count]);
-  Object.assign(group, { answer, leads: true });
+  elect();
   const next = newProvisioner();
   next.start();
   await until(() => !next.isDue('anna'));
   expect(databases.get(ofAnna).security()).toEqual({ admins: anna, members: anna });
+});
+
+describe.each([undefined, { votes: 'counter' } as const])("a provider's person, with the `fields` %j,", (fields) => {
+  const replication = { choice: { strategy: 'multi-leader' }, fields } as const;
+
+  test.each([0, 1])('gets the database from the next leader, if one was lost after %d entries', async (count) => {
+    const { databases, group, newProvisioner } = await opened({ member_only: 'true' }, replication);
+    const elect = loseLeaderAfter(group, count);
+    await expect(newProvisioner().provisionTokenUser('anna')).rejects.toMatchObject({ code: 'not_leader' });
+    elect();
+    await newProvisioner().provisionTokenUser('anna');
+    // This node had a database of that name before it joined.
+    const adopter = await openScriptedFollower();
+    await adopter.databases.create(ofAnna);
+    await applyEntriesInBatches(adopter, group.entries, [1]);
+    for (const replica of [databases.get(ofAnna), adopter.databases.get(ofAnna)])
+      expect([replica.security(), replica.fieldRules()]).toEqual([{ ...adminsOnlySecurity, members: anna }, fields]);
+  });
+
+  test('stays out of a database that an admin has closed', async () => {
+    const { databases, newProvisioner } = await opened({}, replication);
+    await newProvisioner().provisionTokenUser('anna');
+    await databases.get(ofAnna).setSecurity(adminsOnlySecurity);
+    await newProvisioner().provisionTokenUser('anna');
+    expect(databases.get(ofAnna).security()).toEqual(adminsOnlySecurity);
+  });
 });
 
 test('earlier users get their databases once: the next leader looks at none of them, and no timer runs', async () => {

@@ -5,7 +5,7 @@
  *     a change of `_users` ─► the user exists ─► create the database ─► name the user in `_security` ─┬─► checkpoint
  *                          └► is deleted ──────► delete the database, or take the name out ───────────┘
  *
- * 1. A database is created for server admins alone, so it is closed to others at every step.
+ * 1. At every step, a new database is closed to everybody but server admins and its user.
  * 2. Each step follows from the present state, so it may be repeated. The checkpoint is a local document of `_users`: the next
  *    leader finds it in the log behind the steps that it covers, and does the rest.
  * 3. Only a commit of `_users`, a change in the group or a failure starts work. No timer runs otherwise.
@@ -13,6 +13,7 @@
  *    whatever an admin does to the database or to its `_security` afterwards stays.
  * 5. The person of an identity provider is not in `_users`, and has no grant. The person's own request starts the steps, whenever the
  *    database is missing or nobody has written its settings.
+ * 6. A creation that writes settings also writes the user's right. Otherwise the database would look as if an admin had closed it.
  */
 
 import {
@@ -25,7 +26,7 @@ import type { ClusterNode } from '../cluster/cluster.ts';
 import { limits } from '../config/config.ts';
 import type { PerUserConfigSection } from '../config/per-user-settings.ts';
 import type { Database } from '../database/database.ts';
-import type { ReplicationStrategyChoice } from '../database/model.ts';
+import type { ReplicationStrategyChoice, SecurityObject } from '../database/model.ts';
 import { adminsOnlySecurity, type DatabaseSettings, databaseSettingsFromResolver } from '../database/settings.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import { DocumentIdLocks } from '../log/writes/document-id-locks.ts';
@@ -205,17 +206,20 @@ export class UserDatabaseProvisioner extends UsersFeedBackgroundTask<UserDatabas
   /** Creates the database if it is missing, and gives the user the right there. */
   async #createAndAuthorize(name: string, user: string, right: PerUserDatabaseOwnerRight): Promise<void> {
     const { changes, cluster, databases, replicationOf, section } = this.context;
-    // The first right in a new database follows from a sign-up, which has no audit line either.
-    const audit = databases.has(name) ? this.audit : undefined;
-    if (!databases.has(name)) {
-      const { choice, fields } = replicationOf(section().strategy);
-      const settings = fields ? databaseSettingsFromResolver('merge', fields) : undefined;
-      await cluster.createDatabase(name, choice, settings).catch((cause: unknown) => {
-        // An admin has created the database at the same moment.
-        if (!(cause instanceof TercetError) || cause.code !== 'file_exists') throw cause;
-      });
-    }
-    await changes.changeSecurity(databases.get(name), (latest) => addUserToSecurity(latest, user, right), audit);
+    const authorize = (security: SecurityObject) => addUserToSecurity(security, user, right);
+    if (databases.has(name)) return changes.changeSecurity(databases.get(name), authorize, this.audit);
+    const { choice, fields } = replicationOf(section().strategy);
+    // Invariant 6.
+    const settings = fields
+      ? { ...databaseSettingsFromResolver('merge', fields), security: authorize(adminsOnlySecurity)! }
+      : undefined;
+    await cluster.createDatabase(name, choice, settings).catch((cause: unknown) => {
+      // An admin has created the database at the same moment.
+      if (!(cause instanceof TercetError) || cause.code !== 'file_exists') throw cause;
+    });
+    // The right always gets an entry of its own, because a node of an older release may ignore the settings of a creation.
+    // It follows from a sign-up, which has no audit line either.
+    await changes.changeSecurity(databases.get(name), (latest) => authorize(latest) ?? latest, undefined);
   }
 
   #ownerRight(): PerUserDatabaseOwnerRight {

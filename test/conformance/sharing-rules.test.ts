@@ -144,6 +144,23 @@ describe('templates', () => {
     await world.setTemplate('userdb', undefined);
     expect([await write('a', {}), await write('b', long)]).toEqual([201, 201]);
   });
+
+  test('a person can use a new database with `fields` at every node, before the leader has finished it', async () => {
+    await world.setTemplate('userdb', { replication: { fields: { votes: 'counter' } } });
+    onTestFinished(() => world.setTemplate('userdb', undefined));
+    const anna = world.person();
+    const write = (node = world.nodes[0]) => world.status(anna, `POST /${userDatabase(anna)}`, {}, node);
+    const { setSecurity } = Database.prototype;
+    let early: number[] = [];
+    const storing = vi.spyOn(Database.prototype, 'setSecurity');
+    onTestFinished(() => storing.mockRestore());
+    storing.mockImplementationOnce(async function (this: Database, security) {
+      await world.caughtUp();
+      early = await Promise.all(world.nodes.map(write));
+      return setSecurity.call(this, security);
+    });
+    expect([await write(), ...early]).toEqual([201, 201, 201, 201]);
+  });
 });
 
 describe('requests', () => {
