@@ -67,10 +67,8 @@ export class LocalStoreWritePath implements DatabaseWritePath {
     );
   }
 
-  async changeSettings(change: Partial<DatabaseSettings>): Promise<void> {
-    await this.#database.submitPastGate((batch) =>
-      applyDatabaseSettingsChange(batch, change, this.#database.batchContext),
-    );
+  changeSettings(change: Partial<DatabaseSettings>): Promise<void> {
+    return changeSettingsLocally(this.#database, change);
   }
 
   storeBlob(content: BlobContent, bytesMax: number, { quota }: DatabaseWriteOptions): Promise<BlobReference> {
@@ -120,6 +118,11 @@ function* chargingForBytes<Write extends AnyWrite>(batch: WriteBatch, writes: re
     yield write;
     batch.spend(write.body.length * writeCostWeights.byte);
   }
+}
+
+/** Changes only this node's replica, whatever the strategy of the database is. */
+export async function changeSettingsLocally(database: Database, change: Partial<DatabaseSettings>): Promise<void> {
+  await database.submitPastGate((batch) => applyDatabaseSettingsChange(batch, change, database.batchContext));
 }
 
 export function applyDatabaseSettingsChange(

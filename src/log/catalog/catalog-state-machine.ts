@@ -17,7 +17,7 @@ import type { Database } from '../../database/database.ts';
 import type { CreateDatabaseOptions, Databases, DatabaseToSwapIn } from '../../database/databases.ts';
 import type { DatabaseReplicationConfig, ReplicationStrategyChoice } from '../../database/model.ts';
 import type { DatabaseSettings } from '../../database/settings.ts';
-import { applyDatabaseSettingsChange } from '../../database/writing/local-store-write-path.ts';
+import { changeSettingsLocally } from '../../database/writing/local-store-write-path.ts';
 import { assert } from '../../errors/errors.ts';
 import { clusterRaftGroupNumber } from '../group/group-numbers.ts';
 import type { LogPosition } from '../group/raft/log-entry.ts';
@@ -244,8 +244,7 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
     const { name } = descriptor;
     const database = databases.get(name);
     // The settings come first: after a crash, the entry is skipped if the database is adopted already.
-    if (settings !== undefined)
-      await database.submitPastGate((batch) => applyDatabaseSettingsChange(batch, settings, database.batchContext));
+    if (settings !== undefined) await changeSettingsLocally(database, settings);
     const { incarnation } = database;
     const { replication } = this.createOptions(descriptor);
     const placed = [{ name, number: databases.numberOf(name), incarnation, replication }];

@@ -8,7 +8,7 @@
 import type { Database } from '../../database/database.ts';
 import { type Databases, type DatabaseToSwapIn, isSystemDatabase } from '../../database/databases.ts';
 import { adminsOnlySecurity } from '../../database/settings.ts';
-import { applyDatabaseSettingsChange } from '../../database/writing/local-store-write-path.ts';
+import { changeSettingsLocally } from '../../database/writing/local-store-write-path.ts';
 import type { CatalogStateMachine } from './catalog-state-machine.ts';
 import { clusterWideDatabaseIdentityOf } from './replication-choice.ts';
 
@@ -24,8 +24,7 @@ export function nodeLocalDatabaseNameOf(name: string, incarnation: string): stri
  */
 export async function restrictToAdminsBeforeRename(database: Database): Promise<void> {
   if (!isSystemDatabase(database.name) && database.applySettings().security.tercet_managers === undefined) return;
-  const change = { security: adminsOnlySecurity };
-  await database.submitPastGate((batch) => applyDatabaseSettingsChange(batch, change, database.batchContext));
+  await changeSettingsLocally(database, { security: adminsOnlySecurity });
 }
 
 /** Sets a database of the group aside, in the same batch that drops it or replaces it. */
