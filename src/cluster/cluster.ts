@@ -198,6 +198,11 @@ export class ClusterNode extends RaftLeaderTracker implements ClusterServices {
     return requireNodesKnowFieldRules(releases, nodes, isInUse);
   }
 
+  /** False while the release of a member is unknown. */
+  doAllMembersRunAtLeast(release: string): boolean {
+    return this.#group.status().members.every(({ name }) => this.#context.releases?.runsAtLeast(name, release));
+  }
+
   releaseOf(node: string): string | undefined {
     return this.#context.releases?.releaseOf(node);
   }

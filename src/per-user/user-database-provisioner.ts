@@ -13,7 +13,8 @@
  *    whatever an admin does to the database or to its `_security` afterwards stays.
  * 5. The person of an identity provider is not in `_users`, and has no grant. The person's own request starts the steps, whenever the
  *    database is missing or nobody has written its settings.
- * 6. A creation that writes settings also writes the user's right. Otherwise the database would look as if an admin had closed it.
+ * 6. The creation itself has the user's right, because any settings without it look as if an admin had closed the database. The
+ *    exception is a cluster with a member before 0.5.0. That member would miss the right, and the next leader would not repeat it.
  */
 
 import {
@@ -60,7 +61,10 @@ interface Checkpoint {
 }
 
 export interface UserDatabaseProvisionerContext extends UsersFeedBackgroundTaskContext {
-  readonly cluster: Pick<ClusterNode, 'createDatabase' | 'deleteDatabase' | 'log' | 'onLeaderChange'>;
+  readonly cluster: Pick<
+    ClusterNode,
+    'createDatabase' | 'deleteDatabase' | 'doAllMembersRunAtLeast' | 'log' | 'onLeaderChange'
+  >;
   readonly changes: Pick<DatabaseSharingCommands, 'changeSecurity'>;
   readonly section: () => PerUserConfigSection;
   /** The usual settings of a strategy for the present members, and the `fields` of the template `userdb`. */
@@ -209,10 +213,11 @@ export class UserDatabaseProvisioner extends UsersFeedBackgroundTask<UserDatabas
     const authorize = (security: SecurityObject) => addUserToSecurity(security, user, right);
     if (databases.has(name)) return changes.changeSecurity(databases.get(name), authorize, this.audit);
     const { choice, fields } = replicationOf(section().strategy);
-    // Invariant 6.
-    const settings = fields
-      ? { ...databaseSettingsFromResolver('merge', fields), security: authorize(adminsOnlySecurity)! }
-      : undefined;
+    // Invariant 6. A template gets `fields` only when all members take the settings of a creation.
+    const settings =
+      fields || cluster.doAllMembersRunAtLeast('0.5.0')
+        ? { ...(fields && databaseSettingsFromResolver('merge', fields)), security: authorize(adminsOnlySecurity)! }
+        : undefined;
     await cluster.createDatabase(name, choice, settings).catch((cause: unknown) => {
       // An admin has created the database at the same moment.
       if (!(cause instanceof TercetError) || cause.code !== 'file_exists') throw cause;

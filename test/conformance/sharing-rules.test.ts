@@ -161,6 +161,18 @@ describe('templates', () => {
     });
     expect([await write(), ...early]).toEqual([201, 201, 201, 201]);
   });
+
+  test('a person gets a database whose creation broke off, although an admin has compacted it since', async () => {
+    const anna = world.person();
+    const storing = vi.spyOn(Database.prototype, 'setSecurity');
+    onTestFinished(() => storing.mockRestore());
+    storing.mockImplementationOnce(async () => {
+      await world.must('root', `POST /${userDatabase(anna)}/_compact`, {});
+      throw failure('service_unavailable');
+    });
+    expect(await world.status(anna, `POST /${userDatabase(anna)}`, {})).toBe(201);
+    expect(storing.mock.settledResults).toMatchObject([{ value: { code: 'service_unavailable' } }]);
+  });
 });
 
 describe('requests', () => {
