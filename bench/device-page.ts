@@ -1,6 +1,6 @@
 /** The page of the part `device`: the same work for `tercet/device` and for PouchDB. */
 
-import { openDevice } from '../src/device/device.ts';
+import { openDevice } from '../src/sdk/device/device.ts';
 
 interface Replica {
   fill(): Promise<unknown>;

@@ -1,7 +1,7 @@
 /** Devices that wait for changes in long polls, as PouchDB does, each on the database of its person. */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import { forEachConcurrently } from '../src/runtime/bounded-concurrency.ts';
+import { forEachConcurrently } from '../src/core/runtime/bounded-concurrency.ts';
 import { type HostAndPort, HttpConnection, requestText } from './http-connection.ts';
 
 const writesPerSecond = 200;

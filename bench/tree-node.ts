@@ -5,15 +5,15 @@
 
 import { join } from 'node:path';
 import { buildLeaderlessSettings } from '../simulation/leaderless/settings.ts';
-import { createAccessControl } from '../src/access/authentication.ts';
-import { limits } from '../src/config/config.ts';
-import { type CreateDatabaseOptions, Databases } from '../src/database/databases.ts';
-import { LeaderlessWriteBatch } from '../src/database/leaderless/leaderless-write-batch.ts';
-import { createHttpApp } from '../src/http/app.ts';
-import { sha256Digest128 } from '../src/runtime/digest.ts';
-import { systemClock } from '../src/runtime/system-clock.ts';
-import { systemRandom } from '../src/runtime/system-random.ts';
-import { openLevelDbStore } from '../src/store/leveldb-store.ts';
+import { limits } from '../src/core/config/config.ts';
+import { sha256Digest128 } from '../src/core/runtime/digest.ts';
+import { systemClock } from '../src/core/runtime/system-clock.ts';
+import { systemRandom } from '../src/core/runtime/system-random.ts';
+import { createAccessControl } from '../src/server/access/authentication.ts';
+import { createHttpApp } from '../src/server/http/app.ts';
+import { type CreateDatabaseOptions, Databases } from '../src/storage/database/databases.ts';
+import { LeaderlessWriteBatch } from '../src/storage/database/leaderless/leaderless-write-batch.ts';
+import { openLevelDbStore } from '../src/storage/store/leveldb-store.ts';
 import { noDesignFunctions } from '../test/support/no-functions.ts';
 import { database } from './database-requests.ts';
 

@@ -14,13 +14,13 @@ import { apiPages, parseDeclarations } from './api-pages.mjs';
 import { entries, manifest } from './package-entries.mjs';
 
 /**
- * The classes of the deprecated members in src/wiring/embedded.ts. A snapshot has the signatures of those members, but not the types
+ * The classes of the deprecated members in src/server/wiring/embedded.ts. A snapshot has the signatures of those members, but not the types
  * that they reach, which are most of the engine.
  */
 const engine = {
-  EngineDatabase: 'database/database',
-  EngineDatabases: 'database/databases',
-  EngineFeed: 'database/feed/replica-feed',
+  EngineDatabase: 'storage/database/database',
+  EngineDatabases: 'storage/database/databases',
+  EngineFeed: 'storage/database/feed/replica-feed',
 };
 /** A program cannot get the arguments of these constructors, so the snapshots leave them out. */
 const madeByThePackage = ['TercetClient', 'DatabaseClient', 'ReplicasClient', 'ReplicatedDatabase'];
@@ -55,7 +55,7 @@ function withoutHeader(folder, file) {
 /** API Extractor stops at an import that it cannot resolve. `engine:` and `entry:` are such names. */
 function cutInternals(folder) {
   const engineImport = /\{ \w+ as (Engine\w+) \} from '.*'/g;
-  rewrite(join(folder, 'wiring/embedded.d.ts'), engineImport, "{ $1 } from 'engine:'");
+  rewrite(join(folder, 'server/wiring/embedded.d.ts'), engineImport, "{ $1 } from 'engine:'");
   rewrite(join(folder, 'testing.d.ts'), /'\.\/node\.ts'/g, "'entry:'");
   for (const file of readdirSync(folder, { recursive: true }).filter((path) => path.endsWith('.d.ts'))) {
     const text = withoutHeader(folder, file)

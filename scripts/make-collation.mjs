@@ -1,7 +1,7 @@
 // Makes the table of Unicode's root collation from which sort keys are computed: the order in which CouchDB sorts texts.
 //
 // Done once at build time, because the package that has Unicode's files is some hundred times as large as the result.
-// Format of the table: src/query/text-collation.ts. Source and licence: see NOTICE.
+// Format of the table: src/core/query/text-collation.ts. Source and licence: see NOTICE.
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname } from 'node:path';

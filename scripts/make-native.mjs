@@ -1,5 +1,5 @@
 // Builds the entries for React Native into dist/native, or into the folder that an argument names. Metro finds them by the condition
-// "react-native" in package.json. They have the same code as the others, with src/native in place of what a browser supplies.
+// "react-native" in package.json. They have the same code as the others, with src/sdk/native in place of what a browser supplies.
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -9,8 +9,11 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 const outdir = process.argv[2] ?? join(root, 'dist', 'native');
 const { exports, peerDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 
-const ownEntries = { client: 'src/native/native-client.ts', device: 'src/native/native-device.ts' };
-const replacedFiles = { 'ports/browser.ts': 'src/native/app-events.ts', './secrets.ts': 'src/native/random-bytes.ts' };
+const ownEntries = { client: 'src/sdk/native/native-client.ts', device: 'src/sdk/native/native-device.ts' };
+const replacedFiles = {
+  'ports/browser.ts': 'src/sdk/native/app-events.ts',
+  './secrets.ts': 'src/sdk/native/random-bytes.ts',
+};
 
 const entryPoints = Object.values(exports)
   .filter((entry) => entry['react-native'])
@@ -29,7 +32,7 @@ const replaceFiles = {
 
 const common = { absWorkingDir: root, outdir, bundle: true, format: 'esm', target: 'es2022', logLevel: 'warning' };
 rmSync(outdir, { recursive: true, force: true });
-await build({ ...common, entryPoints: ['src/native/missing-methods.ts'] });
+await build({ ...common, entryPoints: ['src/sdk/native/missing-methods.ts'] });
 const { metafile } = await build({
   ...common,
   entryPoints,
@@ -40,7 +43,7 @@ const { metafile } = await build({
   external: Object.keys(peerDependencies),
   // Where lib0 sees no document, it takes Node's Buffer for base64.
   define: { document: 'globalThis' },
-  inject: ['src/native/globals.ts'],
+  inject: ['src/sdk/native/globals.ts'],
   plugins: [replaceFiles],
   banner: { js: "import './missing-methods.js';" },
 });

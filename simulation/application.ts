@@ -8,11 +8,11 @@
  *   A d name      → value of a document           A b value → came back          A i → index and epoch term
  */
 
-import { assert } from '../src/errors/errors.ts';
-import type { DiskWriteCallback } from '../src/log/group/driver.ts';
-import type { StoreBatchCommitter } from '../src/log/group/log-storage.ts';
-import type { RaftLogEntry } from '../src/log/group/raft/log-entry.ts';
-import type { StoreEntry as StoredPair, StoreKeyRange, StoreOperation } from '../src/store/store.ts';
+import { assert } from '../src/core/errors/errors.ts';
+import type { DiskWriteCallback } from '../src/replication/log/group/driver.ts';
+import type { StoreBatchCommitter } from '../src/replication/log/group/log-storage.ts';
+import type { RaftLogEntry } from '../src/replication/log/group/raft/log-entry.ts';
+import type { StoreEntry as StoredPair, StoreKeyRange, StoreOperation } from '../src/storage/store/store.ts';
 import { type AppliedState, decodeCommand, traceDocument } from './commands.ts';
 import { absent } from './history.ts';
 

@@ -6,14 +6,19 @@
  * simulated application.
  */
 
-import type { RaftJoinStep } from '../src/log/group/joining.ts';
-import type { RaftDurableState, RaftEffect, RaftEvent, RaftLogWrite } from '../src/log/group/raft/events.ts';
-import { logEntriesBetween } from '../src/log/group/raft/in-memory-log.ts';
-import { asLogIndex, asRaftTerm, offsetLogIndex } from '../src/log/group/raft/log-entry.ts';
-import type { RaftMessage } from '../src/log/group/raft/messages.ts';
-import type { RaftState } from '../src/log/group/raft/state.ts';
-import type { NodeId, RaftCoreStateMachine } from '../src/replication/replication-core.ts';
-import { decideTransaction, type idsLockedByTransaction } from '../src/replication/transaction.ts';
+import type { NodeId, RaftCoreStateMachine } from '../src/core/replication/replication-core.ts';
+import { decideTransaction, type idsLockedByTransaction } from '../src/core/replication/transaction.ts';
+import type { RaftJoinStep } from '../src/replication/log/group/joining.ts';
+import type {
+  RaftDurableState,
+  RaftEffect,
+  RaftEvent,
+  RaftLogWrite,
+} from '../src/replication/log/group/raft/events.ts';
+import { logEntriesBetween } from '../src/replication/log/group/raft/in-memory-log.ts';
+import { asLogIndex, asRaftTerm, offsetLogIndex } from '../src/replication/log/group/raft/log-entry.ts';
+import type { RaftMessage } from '../src/replication/log/group/raft/messages.ts';
+import type { RaftState } from '../src/replication/log/group/raft/state.ts';
 import { majorityMatch } from './replica.ts';
 
 type RaftCore = RaftCoreStateMachine<RaftEvent, RaftEffect>;

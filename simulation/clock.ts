@@ -5,7 +5,7 @@
  * jump. Wall time may also jump, as after a correction by an operator or NTP.
  */
 
-import type { Clock } from '../src/runtime/ports.ts';
+import type { Clock } from '../src/core/runtime/ports.ts';
 import type { SimulatedWorld } from './world.ts';
 
 const wallMsAtStart = 1_700_000_000_000;

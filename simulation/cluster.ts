@@ -1,10 +1,15 @@
 /** The simulated nodes with their network, disks and clocks, and the facts that only an outside observer can know. */
 
-import { ownUrlChangeToAnnounce } from '../src/log/group/address-change.ts';
-import { buildNodeId, diskIdHexDigits, nodeNameOfNodeId } from '../src/log/group/node-id.ts';
-import type { RaftLogEntry, RaftMember, RaftMembership, RaftTerm } from '../src/log/group/raft/log-entry.ts';
-import type { RaftMessage } from '../src/log/group/raft/messages.ts';
-import type { NodeId } from '../src/replication/replication-core.ts';
+import type { NodeId } from '../src/core/replication/replication-core.ts';
+import { ownUrlChangeToAnnounce } from '../src/replication/log/group/address-change.ts';
+import { buildNodeId, diskIdHexDigits, nodeNameOfNodeId } from '../src/replication/log/group/node-id.ts';
+import type {
+  RaftLogEntry,
+  RaftMember,
+  RaftMembership,
+  RaftTerm,
+} from '../src/replication/log/group/raft/log-entry.ts';
+import type { RaftMessage } from '../src/replication/log/group/raft/messages.ts';
 import { renderDocuments } from './application.ts';
 import type { Canary } from './canaries.ts';
 import type { FinalState } from './checkers/convergence.ts';

@@ -1,7 +1,7 @@
 /** The commands in the simulated replicas' logs, as bytes, and the messages that replicas exchange besides Raft's. */
 
-import type { RaftLogEntry, RaftSnapshotMetadata } from '../src/log/group/raft/log-entry.ts';
-import type { RaftMessage } from '../src/log/group/raft/messages.ts';
+import type { RaftLogEntry, RaftSnapshotMetadata } from '../src/replication/log/group/raft/log-entry.ts';
+import type { RaftMessage } from '../src/replication/log/group/raft/messages.ts';
 
 export type SimulatedLogCommand =
   | WriteCommand

@@ -4,11 +4,11 @@
  *     beside the original    another machine, the same node: two processes would vote as one member
  *     in its place           a disk failed, and yesterday's copy was put back: votes and entries are forgotten
  *
- * Production code decides whether a copy may start (src/cluster/copied-directory.ts). The operator follows docs/operating/backup.md: a
+ * Production code decides whether a copy may start (src/replication/cluster/copied-directory.ts). The operator follows docs/operating/backup.md: a
  * refused copy becomes a separate cluster, which this one never hears of, and a lost node starts with an empty directory.
  */
 
-import { type DataDirectoryLocation, isDataDirectoryCopy } from '../src/cluster/copied-directory.ts';
+import { type DataDirectoryLocation, isDataDirectoryCopy } from '../src/replication/cluster/copied-directory.ts';
 import type { SimulatedCluster } from './cluster.ts';
 import type { SimulatedOperator } from './operator.ts';
 import type { SeededRandom } from './random.ts';

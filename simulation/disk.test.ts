@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { StoreOperation } from '../src/store/store.ts';
+import type { StoreOperation } from '../src/storage/store/store.ts';
 import { type CommitOutcome, calmDisk, SimulatedDisk } from './disk.ts';
 import { SimulatedWorld } from './world.ts';
 

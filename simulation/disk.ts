@@ -15,10 +15,10 @@
  * whole, and test/conformance/ checks that.
  */
 
-import { failure, type TercetError } from '../src/errors/errors.ts';
-import { fullValueOfStorePut } from '../src/store/large-values.ts';
-import { SortedKeyValueMap } from '../src/store/sorted-key-value-map.ts';
-import type { StoreEntry, StoreKeyRange, StoreOperation } from '../src/store/store.ts';
+import { failure, type TercetError } from '../src/core/errors/errors.ts';
+import { fullValueOfStorePut } from '../src/storage/store/large-values.ts';
+import { SortedKeyValueMap } from '../src/storage/store/sorted-key-value-map.ts';
+import type { StoreEntry, StoreKeyRange, StoreOperation } from '../src/storage/store/store.ts';
 import type { SeededRandom } from './random.ts';
 import { microsecondsOf, type SimulatedWorld } from './world.ts';
 

@@ -8,10 +8,10 @@
  * read that option when they start.
  */
 
-import { NodeAddressBook } from '../src/cluster/address-book.ts';
-import { nodeNameOfNodeId } from '../src/log/group/node-id.ts';
-import type { RaftMembership } from '../src/log/group/raft/log-entry.ts';
-import { choosePeerUrlToDial } from '../src/peers/dialled-address.ts';
+import { NodeAddressBook } from '../src/replication/cluster/address-book.ts';
+import { nodeNameOfNodeId } from '../src/replication/log/group/node-id.ts';
+import type { RaftMembership } from '../src/replication/log/group/raft/log-entry.ts';
+import { choosePeerUrlToDial } from '../src/replication/peers/dialled-address.ts';
 import type { Canary } from './canaries.ts';
 
 interface Link {

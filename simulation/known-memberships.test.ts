@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { asLogIndex, asRaftTerm, type RaftMembership } from '../src/log/group/raft/log-entry.ts';
-import type { NodeId } from '../src/replication/replication-core.ts';
+import type { NodeId } from '../src/core/replication/replication-core.ts';
+import { asLogIndex, asRaftTerm, type RaftMembership } from '../src/replication/log/group/raft/log-entry.ts';
 import { areMajority, type KnownMembership, knownMembership, mayBeInForce } from './known-memberships.ts';
 
 function membershipOf(names: string, lineage = 0): RaftMembership {

@@ -8,11 +8,11 @@
  * membership needs no living members.
  */
 
-import type { LogIndex, RaftMembership } from '../src/log/group/raft/log-entry.ts';
-import { asLogIndex, maxLogIndex } from '../src/log/group/raft/log-entry.ts';
-import { type LoggedMembership, votingMembersOf } from '../src/log/group/raft/membership.ts';
-import type { RaftState } from '../src/log/group/raft/state.ts';
-import { majoritySizeOf } from '../src/replication/quorum.ts';
+import { majoritySizeOf } from '../src/core/replication/quorum.ts';
+import type { LogIndex, RaftMembership } from '../src/replication/log/group/raft/log-entry.ts';
+import { asLogIndex, maxLogIndex } from '../src/replication/log/group/raft/log-entry.ts';
+import { type LoggedMembership, votingMembersOf } from '../src/replication/log/group/raft/membership.ts';
+import type { RaftState } from '../src/replication/log/group/raft/state.ts';
 
 export interface KnownMembership {
   readonly latest: LoggedMembership;

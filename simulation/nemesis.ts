@@ -5,9 +5,9 @@
  * stay broken, and that majority must make progress. In the third everything is mended, and all nodes must come to agree.
  */
 
-import { assert } from '../src/errors/errors.ts';
-import { asRaftTerm } from '../src/log/group/raft/log-entry.ts';
-import type { MembershipChange } from '../src/log/group/raft/membership.ts';
+import { assert } from '../src/core/errors/errors.ts';
+import { asRaftTerm } from '../src/replication/log/group/raft/log-entry.ts';
+import type { MembershipChange } from '../src/replication/log/group/raft/membership.ts';
 import type { Canary } from './canaries.ts';
 import type { LeadershipEvent, SimulatedCluster } from './cluster.ts';
 import { calmDisk } from './disk.ts';

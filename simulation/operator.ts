@@ -6,8 +6,8 @@
  * (joining.ts).
  */
 
-import type { PendingClusterJoins, RaftJoinStep } from '../src/log/group/joining.ts';
-import type { MembershipChange } from '../src/log/group/raft/membership.ts';
+import type { PendingClusterJoins, RaftJoinStep } from '../src/replication/log/group/joining.ts';
+import type { MembershipChange } from '../src/replication/log/group/raft/membership.ts';
 import type { SimulatedCluster } from './cluster.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 import { microsecondsOf, type SimulatedWorld } from './world.ts';

@@ -9,7 +9,7 @@
  * one part does not change the others.
  */
 
-import type { RandomSource } from '../src/runtime/ports.ts';
+import type { RandomSource } from '../src/core/runtime/ports.ts';
 
 const warmUpRounds = 12;
 

@@ -9,27 +9,34 @@
  * It stands for the database layer of production: as small as possible, with the same promises.
  */
 
-import { assert } from '../src/errors/errors.ts';
-import { CommitIndexSendDelayer } from '../src/log/group/commit-index-coalescer.ts';
-import { type DiskWriteCallback, RaftCoreDriver } from '../src/log/group/driver.ts';
-import { decideNextRaftJoinStep, type PendingClusterJoins, type RaftJoinStep } from '../src/log/group/joining.ts';
+import { assert } from '../src/core/errors/errors.ts';
+import { highestValueAtQuorum, majoritySizeOf } from '../src/core/replication/quorum.ts';
+import type { NodeId, RaftCoreStateMachine } from '../src/core/replication/replication-core.ts';
+import type { Clock, RandomSource } from '../src/core/runtime/ports.ts';
+import { CommitIndexSendDelayer } from '../src/replication/log/group/commit-index-coalescer.ts';
+import { type DiskWriteCallback, RaftCoreDriver } from '../src/replication/log/group/driver.ts';
+import {
+  decideNextRaftJoinStep,
+  type PendingClusterJoins,
+  type RaftJoinStep,
+} from '../src/replication/log/group/joining.ts';
 import {
   type DecodedRaftLog,
   RaftLogWriter,
   type RaftStorageWrite,
   type StoreBatchCommitter,
-} from '../src/log/group/log-storage.ts';
-import type { AckPolicyWithTimeout } from '../src/log/group/raft/ack-policy.ts';
+} from '../src/replication/log/group/log-storage.ts';
+import type { AckPolicyWithTimeout } from '../src/replication/log/group/raft/ack-policy.ts';
 import type {
   LocalRaftRequest,
   RaftDurableState,
   RaftEffect,
   RaftEvent,
   RaftNotice,
-} from '../src/log/group/raft/events.ts';
-import { mayInstallSnapshot } from '../src/log/group/raft/follower.ts';
-import { lastLogPosition } from '../src/log/group/raft/in-memory-log.ts';
-import { currentMembershipOf, snapshotMetadataAtIndex } from '../src/log/group/raft/log-changes.ts';
+} from '../src/replication/log/group/raft/events.ts';
+import { mayInstallSnapshot } from '../src/replication/log/group/raft/follower.ts';
+import { lastLogPosition } from '../src/replication/log/group/raft/in-memory-log.ts';
+import { currentMembershipOf, snapshotMetadataAtIndex } from '../src/replication/log/group/raft/log-changes.ts';
 import {
   asLogIndex,
   asRaftTerm,
@@ -37,15 +44,12 @@ import {
   type LogPosition,
   type RaftLogEntry,
   type RaftMembership,
-} from '../src/log/group/raft/log-entry.ts';
-import { votingMembersOf } from '../src/log/group/raft/membership.ts';
-import type { RaftMessage } from '../src/log/group/raft/messages.ts';
-import { createRaftState, wrapRaftForDriver } from '../src/log/group/raft/raft.ts';
-import type { LeaderRole, RaftOptions, RaftState } from '../src/log/group/raft/state.ts';
-import { idleHeartbeatTicksOf } from '../src/log/group/raft/state.ts';
-import { highestValueAtQuorum, majoritySizeOf } from '../src/replication/quorum.ts';
-import type { NodeId, RaftCoreStateMachine } from '../src/replication/replication-core.ts';
-import type { Clock, RandomSource } from '../src/runtime/ports.ts';
+} from '../src/replication/log/group/raft/log-entry.ts';
+import { votingMembersOf } from '../src/replication/log/group/raft/membership.ts';
+import type { RaftMessage } from '../src/replication/log/group/raft/messages.ts';
+import { createRaftState, wrapRaftForDriver } from '../src/replication/log/group/raft/raft.ts';
+import type { LeaderRole, RaftOptions, RaftState } from '../src/replication/log/group/raft/state.ts';
+import { idleHeartbeatTicksOf } from '../src/replication/log/group/raft/state.ts';
 import { SimulatedStateMachine } from './application.ts';
 import { type Canary, noCanary } from './canaries.ts';
 import type { AppliedState, NodeMessage } from './commands.ts';

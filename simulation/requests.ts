@@ -1,6 +1,6 @@
 /** The requests of clients to a simulated node, and its answers. */
 
-import type { AckPolicyWithTimeout } from '../src/log/group/raft/ack-policy.ts';
+import type { AckPolicyWithTimeout } from '../src/replication/log/group/raft/ack-policy.ts';
 import type { AckPromise, ReadLevel, TransactionResult } from './history.ts';
 
 export interface WriteRequest {

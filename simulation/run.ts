@@ -9,7 +9,7 @@
  * missing one.
  */
 
-import { raftDefaults } from '../src/log/group/raft/state.ts';
+import { raftDefaults } from '../src/replication/log/group/raft/state.ts';
 import type { Canary } from './canaries.ts';
 import { checkConvergence } from './checkers/convergence.ts';
 import { checkDurability } from './checkers/durability.ts';

@@ -5,8 +5,10 @@
  * continues, as signals, packets and timers do on a real machine.
  */
 
-import type { DiskWriteCallback } from '../src/log/group/driver.ts';
-import type { PendingClusterJoins, RaftJoinStep } from '../src/log/group/joining.ts';
+import type { NodeId } from '../src/core/replication/replication-core.ts';
+import type { Clock } from '../src/core/runtime/ports.ts';
+import type { DiskWriteCallback } from '../src/replication/log/group/driver.ts';
+import type { PendingClusterJoins, RaftJoinStep } from '../src/replication/log/group/joining.ts';
 import {
   decodeRaftLog,
   RaftLogWriter,
@@ -15,9 +17,9 @@ import {
   type StoreBatchCommitter,
   termOfStoredLogEntry,
   truncatedEntryRecoveryKey,
-} from '../src/log/group/log-storage.ts';
-import { buildNodeId, diskIdHexDigits } from '../src/log/group/node-id.ts';
-import type { LocalRaftRequest } from '../src/log/group/raft/events.ts';
+} from '../src/replication/log/group/log-storage.ts';
+import { buildNodeId, diskIdHexDigits } from '../src/replication/log/group/node-id.ts';
+import type { LocalRaftRequest } from '../src/replication/log/group/raft/events.ts';
 import {
   asLogIndex,
   asRaftTerm,
@@ -25,11 +27,9 @@ import {
   type RaftLogEntry,
   type RaftMemberKind,
   type RaftMembership,
-} from '../src/log/group/raft/log-entry.ts';
-import { initialRaftDurableState } from '../src/log/group/raft/raft.ts';
-import type { NodeId } from '../src/replication/replication-core.ts';
-import type { Clock } from '../src/runtime/ports.ts';
-import type { StoreEntry as StoredEntry, StoreOperation } from '../src/store/store.ts';
+} from '../src/replication/log/group/raft/log-entry.ts';
+import { initialRaftDurableState } from '../src/replication/log/group/raft/raft.ts';
+import type { StoreEntry as StoredEntry, StoreOperation } from '../src/storage/store/store.ts';
 import { applicationRange, appliedIndexIn, appliedIndexKey, readApplied } from './application.ts';
 import type { Canary } from './canaries.ts';
 import type { SimulatedClock } from './clock.ts';

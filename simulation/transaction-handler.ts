@@ -1,8 +1,8 @@
-/** Takes transactions as the leader. src/replication/transaction.ts decides on them, and this desk keeps its invariants. */
+/** Takes transactions as the leader. src/core/replication/transaction.ts decides on them, and this desk keeps its invariants. */
 
-import type { AckPolicyWithTimeout } from '../src/log/group/raft/ack-policy.ts';
-import type { RaftNotice } from '../src/log/group/raft/events.ts';
-import { decideTransaction, idsLockedByTransaction } from '../src/replication/transaction.ts';
+import { decideTransaction, idsLockedByTransaction } from '../src/core/replication/transaction.ts';
+import type { AckPolicyWithTimeout } from '../src/replication/log/group/raft/ack-policy.ts';
+import type { RaftNotice } from '../src/replication/log/group/raft/events.ts';
 import type { Canary } from './canaries.ts';
 import { encodeCommand, traceDocument } from './commands.ts';
 import type { SimulatedTransaction } from './history.ts';

@@ -6,10 +6,10 @@
  * again until then.
  */
 
-import type { RaftLogWriter, SnapshotInstallWrite } from '../src/log/group/log-storage.ts';
-import type { RaftNotice, SnapshotDeltaOrFull } from '../src/log/group/raft/events.ts';
-import type { RaftLogEntry, RaftSnapshotMetadata } from '../src/log/group/raft/log-entry.ts';
-import type { RaftState } from '../src/log/group/raft/state.ts';
+import type { RaftLogWriter, SnapshotInstallWrite } from '../src/replication/log/group/log-storage.ts';
+import type { RaftNotice, SnapshotDeltaOrFull } from '../src/replication/log/group/raft/events.ts';
+import type { RaftLogEntry, RaftSnapshotMetadata } from '../src/replication/log/group/raft/log-entry.ts';
+import type { RaftState } from '../src/replication/log/group/raft/state.ts';
 import type { SimulatedStateMachine } from './application.ts';
 import { type AppliedState, decodeCommand, type NodeMessage, type WriteCommand } from './commands.ts';
 

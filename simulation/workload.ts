@@ -6,7 +6,7 @@
  * another name, because a client makes one call at a time.
  */
 
-import type { AckPolicy, AckPolicyWithTimeout } from '../src/log/group/raft/ack-policy.ts';
+import type { AckPolicy, AckPolicyWithTimeout } from '../src/replication/log/group/raft/ack-policy.ts';
 import type { SimulatedCluster } from './cluster.ts';
 import { type AckPromise, absent, type ClientRecord, type ReadLevel, type WriteRecord } from './history.ts';
 import type { SeededRandom } from './random.ts';

@@ -7,9 +7,13 @@
  * has confirmed it, because the state of a deposed leader, or a write that may still vanish, proves nothing.
  */
 
-import type { AckPolicyWithTimeout, ProposalAckOutcome, ProposalAckReceipt } from '../src/log/group/raft/ack-policy.ts';
-import type { RaftMembership } from '../src/log/group/raft/log-entry.ts';
-import { votingMembersOf } from '../src/log/group/raft/membership.ts';
+import type {
+  AckPolicyWithTimeout,
+  ProposalAckOutcome,
+  ProposalAckReceipt,
+} from '../src/replication/log/group/raft/ack-policy.ts';
+import type { RaftMembership } from '../src/replication/log/group/raft/log-entry.ts';
+import { votingMembersOf } from '../src/replication/log/group/raft/membership.ts';
 import { encodeCommand, type WriteCommand } from './commands.ts';
 import type { AckPromise } from './history.ts';
 import type { ResponseCallback, WriteAnswer, WriteRequest } from './requests.ts';

@@ -1,11 +1,11 @@
 #!/usr/bin/env node
 /** The entry of the `tercet` command: runs a subcommand of cli/, and turns its errors into a line and an exit code. */
 
-import { unknownCliNameError } from './cli/input/flags.ts';
-import { OptionsError } from './config/config.ts';
-import { TercetError } from './errors/errors.ts';
-import { packageVersion } from './runtime/version.ts';
-import { DataDirectoryError } from './store/data-directory.ts';
+import { OptionsError } from './core/config/config.ts';
+import { TercetError } from './core/errors/errors.ts';
+import { packageVersion } from './core/runtime/version.ts';
+import { DataDirectoryError } from './storage/store/data-directory.ts';
+import { unknownCliNameError } from './tools/cli/input/flags.ts';
 
 const help = `usage: tercet COMMAND [flags]
 
@@ -30,17 +30,17 @@ Tercet is a replicated JSON document database that speaks CouchDB's HTTP API.
 
 /** Each command loads its modules when it runs: most commands are short, and a whole node has most of the modules. */
 const commands = {
-  serve: async () => (await import('./cli/serve.ts')).runServeCommand,
-  dev: async () => (await import('./cli/dev.ts')).runDevCommand,
-  status: async () => (await import('./cli/status.ts')).runStatusCommand,
-  promote: async () => (await import('./cli/promote.ts')).runPromoteLeaderCommand,
-  switch: async () => (await import('./cli/switch.ts')).runSwitchStrategyCommand,
-  node: async () => (await import('./cli/node.ts')).runClusterMembershipCommand,
-  backup: async () => (await import('./cli/backup.ts')).runBackupCommand,
-  restore: async () => (await import('./cli/restore.ts')).runRestoreCommand,
-  attachments: async () => (await import('./cli/attachments.ts')).runAttachmentsCommand,
-  import: async () => (await import('./cli/import.ts')).runImportCommand,
-  export: async () => (await import('./cli/export.ts')).runExportCommand,
+  serve: async () => (await import('./tools/cli/serve.ts')).runServeCommand,
+  dev: async () => (await import('./tools/cli/dev.ts')).runDevCommand,
+  status: async () => (await import('./tools/cli/status.ts')).runStatusCommand,
+  promote: async () => (await import('./tools/cli/promote.ts')).runPromoteLeaderCommand,
+  switch: async () => (await import('./tools/cli/switch.ts')).runSwitchStrategyCommand,
+  node: async () => (await import('./tools/cli/node.ts')).runClusterMembershipCommand,
+  backup: async () => (await import('./tools/cli/backup.ts')).runBackupCommand,
+  restore: async () => (await import('./tools/cli/restore.ts')).runRestoreCommand,
+  attachments: async () => (await import('./tools/cli/attachments.ts')).runAttachmentsCommand,
+  import: async () => (await import('./tools/cli/import.ts')).runImportCommand,
+  export: async () => (await import('./tools/cli/export.ts')).runExportCommand,
 } as const;
 
 async function run([command, ...rest]: readonly string[]): Promise<number | undefined> {

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { freePorts } from '../test/ports.ts';
+import { formatLogLineForTerminal } from './core/runtime/pino-logger.ts';
 import { DataDirectoryError, OptionsError, openNode } from './node.ts';
-import { formatLogLineForTerminal } from './runtime/pino-logger.ts';
 
 let dataDirectory: string;
 beforeEach(() => {

@@ -13,82 +13,82 @@
  */
 
 import { join } from 'node:path';
-import { DynamicClusterConfig } from './access/dynamic-settings.ts';
-import { BucketMaintenance } from './bucket/maintenance/bucket-maintenance.ts';
-import type { NodeBucket } from './bucket/node-bucket.ts';
-import { BackupCatchUp } from './cluster/backup-catch-up.ts';
-import { CatchUpWaiter } from './cluster/catch-up-waiter.ts';
-import { ClusterNode } from './cluster/cluster.ts';
-import { PullFromPeersProgress } from './cluster/copy-progress-tracker.ts';
-import { MemberReleases } from './cluster/member-releases.ts';
-import { NodeRemovalDriver } from './cluster/node-removal-driver.ts';
-import { openClusterRaftLog } from './cluster/open-cluster-log.ts';
-import { addReadinessGuardsToWrites } from './cluster/readiness/guarded-writes.ts';
-import { EmptyNodeBootstrapper } from './cluster/readiness/node-bootstrapper.ts';
-import { openReadinessStageTracker } from './cluster/readiness/stage-tracker.ts';
-import { StartupCatchUp } from './cluster/readiness/startup-catch-up.ts';
-import { doAllPeersLogContents } from './cluster/release-gates.ts';
-import { StrategySwitchManager } from './cluster/switching/switch-manager.ts';
-import { createTemplateUpdates } from './cluster/template-updates.ts';
-import { LiveDocumentRegistry } from './collaborate/live-document-registry.ts';
-import { type NodeSettings, type OpenOptions, resolveNodeOptions } from './config/config.ts';
-import { DocumentRepairTask } from './database/repair/document-repair.ts';
-import { ErasureTask } from './erasure/erasure-task.ts';
-import { DesignFunctionDispatcher } from './functions/design-function-dispatcher.ts';
-import { isWildcardHost, listenOnHttpPort } from './http/listening.ts';
-import { type InProcessFetch, InProcessHttpClient } from './http/server/in-process.ts';
-import { listIndexDefinitionsInUse } from './http/views/design-views.ts';
-import { IndexManager } from './indexes/index-manager.ts';
-import { LeaderlessStrategy } from './leaderless/leaderless-strategy.ts';
-import { openLeaderlessStrategy } from './leaderless/open-leaderless.ts';
-import { ReplicaPlacementReconciler } from './leaderless/owners/owner-reconciler.ts';
-import { RaftGroupRouter } from './log/group/group-router.ts';
-import { buildNodeId, diskIdOfNodeId } from './log/group/node-id.ts';
-import type { RaftGroup } from './log/group/raft-group.ts';
-import { RaftLogSubsystem } from './log/replicated-log.ts';
-import { MultiLeaderStrategy } from './multi-leader/multi-leader-strategy.ts';
-import { RegionManager } from './multi-leader/regions/region-manager.ts';
-import { ReplacedReplicaMerger } from './multi-leader/regions/replaced-replica-merger.ts';
-import { CrossNodeClientSync } from './multi-leader/roaming-clients.ts';
-import { LinkDamageRecorder } from './peers/link-damage.ts';
-import { LeavingNodeWriteGate } from './replication/node-removal.ts';
-import { createLeaderRoutedDatabases } from './replicator/create-endpoints.ts';
-import { createNodeReplicator } from './replicator/node-replicator.ts';
-import { ReplicatorDatabaseMigration } from './replicator/replicator-database-migration.ts';
-import { sha256Digest128 } from './runtime/digest.ts';
-import { NodeLifecycle } from './runtime/lifecycle.ts';
-import { TlsCertificates } from './runtime/tls-certificates.ts';
-import { checkNodeJsVersion } from './runtime/version.ts';
-import type { ReplicationStrategies } from './services/strategy.ts';
-import { SessionConsistencyManager } from './sessions/session-consistency.ts';
-import { createSignOutService } from './sessions/sign-outs.ts';
-import type { DatabaseSharing } from './sharing/database-sharing.ts';
-import { SingleLeaderStrategy } from './single-leader/single-leader.ts';
-import { readDiskSpace } from './store/disk-space.ts';
-import { ClusterWriteTracer } from './traces/write-tracer.ts';
+import { type NodeSettings, type OpenOptions, resolveNodeOptions } from './core/config/config.ts';
+import { LeavingNodeWriteGate } from './core/replication/node-removal.ts';
+import { sha256Digest128 } from './core/runtime/digest.ts';
+import { NodeLifecycle } from './core/runtime/lifecycle.ts';
+import { TlsCertificates } from './core/runtime/tls-certificates.ts';
+import { checkNodeJsVersion } from './core/runtime/version.ts';
+import { BackupCatchUp } from './replication/cluster/backup-catch-up.ts';
+import { CatchUpWaiter } from './replication/cluster/catch-up-waiter.ts';
+import { ClusterNode } from './replication/cluster/cluster.ts';
+import { PullFromPeersProgress } from './replication/cluster/copy-progress-tracker.ts';
+import { MemberReleases } from './replication/cluster/member-releases.ts';
+import { NodeRemovalDriver } from './replication/cluster/node-removal-driver.ts';
+import { openClusterRaftLog } from './replication/cluster/open-cluster-log.ts';
+import { addReadinessGuardsToWrites } from './replication/cluster/readiness/guarded-writes.ts';
+import { EmptyNodeBootstrapper } from './replication/cluster/readiness/node-bootstrapper.ts';
+import { openReadinessStageTracker } from './replication/cluster/readiness/stage-tracker.ts';
+import { StartupCatchUp } from './replication/cluster/readiness/startup-catch-up.ts';
+import { doAllPeersLogContents } from './replication/cluster/release-gates.ts';
+import { StrategySwitchManager } from './replication/cluster/switching/switch-manager.ts';
+import { createTemplateUpdates } from './replication/cluster/template-updates.ts';
+import { LeaderlessStrategy } from './replication/leaderless/leaderless-strategy.ts';
+import { openLeaderlessStrategy } from './replication/leaderless/open-leaderless.ts';
+import { ReplicaPlacementReconciler } from './replication/leaderless/owners/owner-reconciler.ts';
+import { RaftGroupRouter } from './replication/log/group/group-router.ts';
+import { buildNodeId, diskIdOfNodeId } from './replication/log/group/node-id.ts';
+import type { RaftGroup } from './replication/log/group/raft-group.ts';
+import { RaftLogSubsystem } from './replication/log/replicated-log.ts';
+import { MultiLeaderStrategy } from './replication/multi-leader/multi-leader-strategy.ts';
+import { RegionManager } from './replication/multi-leader/regions/region-manager.ts';
+import { ReplacedReplicaMerger } from './replication/multi-leader/regions/replaced-replica-merger.ts';
+import { CrossNodeClientSync } from './replication/multi-leader/roaming-clients.ts';
+import { LinkDamageRecorder } from './replication/peers/link-damage.ts';
+import { createLeaderRoutedDatabases } from './replication/replicator/create-endpoints.ts';
+import { createNodeReplicator } from './replication/replicator/node-replicator.ts';
+import { ReplicatorDatabaseMigration } from './replication/replicator/replicator-database-migration.ts';
+import type { ReplicationStrategies } from './replication/services/strategy.ts';
+import { SingleLeaderStrategy } from './replication/single-leader/single-leader.ts';
+import { DynamicClusterConfig } from './server/access/dynamic-settings.ts';
+import { BucketMaintenance } from './server/bucket/maintenance/bucket-maintenance.ts';
+import type { NodeBucket } from './server/bucket/node-bucket.ts';
+import { LiveDocumentRegistry } from './server/collaborate/live-document-registry.ts';
+import { ErasureTask } from './server/erasure/erasure-task.ts';
+import { DesignFunctionDispatcher } from './server/functions/design-function-dispatcher.ts';
+import { isWildcardHost, listenOnHttpPort } from './server/http/listening.ts';
+import { type InProcessFetch, InProcessHttpClient } from './server/http/server/in-process.ts';
+import { listIndexDefinitionsInUse } from './server/http/views/design-views.ts';
+import { IndexManager } from './server/indexes/index-manager.ts';
+import { SessionConsistencyManager } from './server/sessions/session-consistency.ts';
+import { createSignOutService } from './server/sessions/sign-outs.ts';
+import type { DatabaseSharing } from './server/sharing/database-sharing.ts';
+import { ClusterWriteTracer } from './server/traces/write-tracer.ts';
 import {
   authorizeForwardedWrite,
   createJwtVerifier,
   createNodeAccessControl,
   createPerUserDatabases,
-} from './wiring/access.ts';
-import { createNodeBucket } from './wiring/bucket.ts';
-import { buildClusterOptions, createReplicatorDocumentWriter } from './wiring/cluster.ts';
+} from './server/wiring/access.ts';
+import { createNodeBucket } from './server/wiring/bucket.ts';
+import { buildClusterOptions, createReplicatorDocumentWriter } from './server/wiring/cluster.ts';
 import {
   createLocalDatabases,
   establishNodeIdentity,
   openStoredDatabases,
   recordDataDirectoryLocation,
-} from './wiring/disk.ts';
-import type { Databases } from './wiring/embedded.ts';
-import { createEmbeddedDatabasesApi } from './wiring/embedded-guards.ts';
-import { createHttpPortListener, type NodePlatform, nodePlatformOf } from './wiring/host-machine.ts';
-import { createNodeHttpApp } from './wiring/http.ts';
-import { createMultiLeaderLinks } from './wiring/multi-leader-links.ts';
-import { openPeerNetwork, warnOfUnencryptedPeers } from './wiring/peer-network.ts';
-import { openReadinessAndDbDropGuards } from './wiring/readiness-guards.ts';
-import { createDatabaseSharing } from './wiring/sharing.ts';
-import { addStrategySwitchCopier } from './wiring/switch-copying.ts';
+} from './server/wiring/disk.ts';
+import type { Databases } from './server/wiring/embedded.ts';
+import { createEmbeddedDatabasesApi } from './server/wiring/embedded-guards.ts';
+import { createHttpPortListener, type NodePlatform, nodePlatformOf } from './server/wiring/host-machine.ts';
+import { createNodeHttpApp } from './server/wiring/http.ts';
+import { createMultiLeaderLinks } from './server/wiring/multi-leader-links.ts';
+import { openPeerNetwork, warnOfUnencryptedPeers } from './server/wiring/peer-network.ts';
+import { openReadinessAndDbDropGuards } from './server/wiring/readiness-guards.ts';
+import { createDatabaseSharing } from './server/wiring/sharing.ts';
+import { addStrategySwitchCopier } from './server/wiring/switch-copying.ts';
+import { DocumentRepairTask } from './storage/database/repair/document-repair.ts';
+import { readDiskSpace } from './storage/store/disk-space.ts';
 
 // biome-ignore lint/performance/noBarrelFile: this is the entry of the package, which must name what callers need.
 export {
@@ -98,9 +98,9 @@ export {
   OptionsError,
   type ProviderOptions,
   type S3Options,
-} from './config/config.ts';
-export { DataDirectoryError } from './store/data-directory.ts';
-export type { Database, Databases } from './wiring/embedded.ts';
+} from './core/config/config.ts';
+export type { Database, Databases } from './server/wiring/embedded.ts';
+export { DataDirectoryError } from './storage/store/data-directory.ts';
 
 /** A running node. */
 export interface TercetNode {

@@ -2,11 +2,11 @@
 
 import { generateKeyPairSync, randomUUID, sign } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { cloneKeyPairForSafeExport } from './access/key-pair.ts';
-import { type NodeOptions, OptionsError, type ProviderOptions } from './config/config.ts';
-import type { PerUserDatabaseOptions } from './config/per-user-settings.ts';
+import { type NodeOptions, OptionsError, type ProviderOptions } from './core/config/config.ts';
+import type { PerUserDatabaseOptions } from './core/config/per-user-settings.ts';
+import { findFreePorts } from './core/runtime/free-ports.ts';
 import { openNode, type TercetNode } from './node.ts';
-import { findFreePorts } from './runtime/free-ports.ts';
+import { cloneKeyPairForSafeExport } from './server/access/key-pair.ts';
 
 export interface TestClusterOptions
   extends Pick<

@@ -2,12 +2,12 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join, posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import { serveSettingFlags } from '../src/cli/input/serve-options.ts';
-import { adjustableLimitNames, limits } from '../src/config/config.ts';
-import { errorCodes, failure } from '../src/errors/errors.ts';
-import { ackParameterNames } from '../src/http/input/ack-parameters.ts';
-import { leaderlessParameterNames } from '../src/http/input/leaderless-parameters.ts';
-import { httpRoutes } from '../src/http/routes.ts';
+import { adjustableLimitNames, limits } from '../src/core/config/config.ts';
+import { errorCodes, failure } from '../src/core/errors/errors.ts';
+import { ackParameterNames } from '../src/server/http/input/ack-parameters.ts';
+import { leaderlessParameterNames } from '../src/server/http/input/leaderless-parameters.ts';
+import { httpRoutes } from '../src/server/http/routes.ts';
+import { serveSettingFlags } from '../src/tools/cli/input/serve-options.ts';
 import { deadLinks, linksIn, withoutCodeBlocks } from './page-links.ts';
 import { testFiles } from './source-files.ts';
 
@@ -97,7 +97,7 @@ describe('ARCHITECTURE.md', () => {
 
   it('names only files that exist', () => {
     const paths = page.match(/(?<=`)[a-z/-]+(\.ts|\/)(?=`)/g) ?? [];
-    expect(paths).toContain('peers/messages.ts');
+    expect(paths).toContain('replication/peers/messages.ts');
     expect(paths.filter((path) => !['.', 'src'].some((from) => existsSync(join(root, from, path))))).toEqual([]);
   });
 });
@@ -181,7 +181,9 @@ describe('docs/reference/http-api.md', () => {
   });
 
   it('names every header that answers have', () => {
-    const folders = ['exchange', 'request', 'documents', 'feeds'].map((name) => join(root, 'src', 'http', name));
+    const folders = ['exchange', 'request', 'documents', 'feeds'].map((name) =>
+      join(root, 'src', 'server', 'http', name),
+    );
     const sources = folders.flatMap((folder) =>
       readdirSync(folder).map((file) => readFileSync(join(folder, file), 'utf8')),
     );

@@ -2,7 +2,7 @@
 
 import { generateKeyPairSync, type KeyObject, randomUUID } from 'node:crypto';
 import { SignJWT } from 'jose';
-import { cloneKeyPairForSafeExport } from '../src/access/key-pair.ts';
+import { cloneKeyPairForSafeExport } from '../src/server/access/key-pair.ts';
 import { serve } from './client/faulty-line.ts';
 
 export interface SigningKey {

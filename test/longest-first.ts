@@ -25,9 +25,9 @@ const longest = [
   'test/device/',
   'test/end-to-end/',
   'test/client/',
-  'src/indexes/index-manager.test.ts',
-  'src/document/merge/merge-law.test.ts',
-  'src/functions/design-function-dispatcher.test.ts',
+  'src/server/indexes/index-manager.test.ts',
+  'src/core/document/merge/merge-law.test.ts',
+  'src/server/functions/design-function-dispatcher.test.ts',
   'test/scenarios/',
   'test/conformance/switching',
   'test/conformance/sharing',
@@ -35,8 +35,8 @@ const longest = [
   'test/conformance/lost-members.test.ts',
   'test/conformance/peer-links.test.ts',
   'test/conformance/',
-  'src/log/',
-  'src/database/',
+  'src/replication/log/',
+  'src/storage/database/',
   'simulation/',
 ];
 

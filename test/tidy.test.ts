@@ -27,8 +27,8 @@ describe('tidy', () => {
 
   it('reads the whole tree', () => {
     const paths = tree.map((file) => file.path);
-    expect(paths).toContain('src/errors/errors.ts');
-    expect(paths).toContain('src/document/graph/revision.ts');
+    expect(paths).toContain('src/core/errors/errors.ts');
+    expect(paths).toContain('src/core/document/graph/revision.ts');
     expect(paths).toContain('test/tidy.test.ts');
   });
 
@@ -50,11 +50,14 @@ describe('tidy', () => {
   });
 
   it('excepts from the one clock only what is in use', () => {
-    const file = parseSource({ path: 'src/store/keys.ts', text: 'setTimeout(look, 1);' });
-    const uses = { 'src/store/keys.ts': ['setTimeout', 'Date.now'], 'src/store/gone.ts': ['setInterval'] };
+    const file = parseSource({ path: 'src/storage/store/keys.ts', text: 'setTimeout(look, 1);' });
+    const uses = {
+      'src/storage/store/keys.ts': ['setTimeout', 'Date.now'],
+      'src/storage/store/gone.ts': ['setInterval'],
+    };
     expect(unusedExceptions([file], [{ why: 'an example', uses }])).toEqual([
-      'src/store/keys.ts: Date.now',
-      'src/store/gone.ts: setInterval',
+      'src/storage/store/keys.ts: Date.now',
+      'src/storage/store/gone.ts: setInterval',
     ]);
     expect(unusedExceptions(tree)).toEqual([]);
   });
@@ -67,12 +70,14 @@ describe('tidy', () => {
 
   describe('the table of layers', () => {
     const file = parseSource({
-      path: 'src/store/keys.ts',
-      text: "import { word } from '../document/word.ts';",
+      path: 'src/storage/store/keys.ts',
+      text: "import { word } from '../../core/document/word.ts';",
     });
 
     it('names only imports that exist', () => {
-      expect(unusedPermissions([file], { store: ['document', 'query'] })).toEqual(['store > query']);
+      expect(unusedPermissions([file], { 'storage/store': ['core/document', 'core/query'] })).toEqual([
+        'storage/store > core/query',
+      ]);
       expect(unusedPermissions(tree)).toEqual([]);
     });
 

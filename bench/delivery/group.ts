@@ -1,7 +1,7 @@
 /** People who share ten documents or one text, each with a real client behind a relay. They edit, and check that all others see it. */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import { forEachConcurrently } from '../../src/runtime/bounded-concurrency.ts';
+import { forEachConcurrently } from '../../src/core/runtime/bounded-concurrency.ts';
 import { cpuMicroseconds } from '../processes.ts';
 import { median } from '../rows.ts';
 import { openRelay, type Relay } from './relay.ts';

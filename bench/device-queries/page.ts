@@ -1,7 +1,7 @@
 /** The page of the part `device-queries`: the same queries for `tercet/device`, Dexie and a plain array. The array checks all results. */
 
-import type { Query } from '../../src/client/client.ts';
-import { openDevice } from '../../src/device/device.ts';
+import type { Query } from '../../src/sdk/client/client.ts';
+import { openDevice } from '../../src/sdk/device/device.ts';
 import { boardColumns, type Card, cardsOf } from './cards.ts';
 import type { DeviceQueryMeasurement, DeviceQuerySystem } from './rows.ts';
 

@@ -4,9 +4,9 @@
  */
 
 import { fileURLToPath } from 'node:url';
-import type { ReplicatedRevision } from '../../src/database/model.ts';
-import { type RevisionId, revisionDigestOf } from '../../src/document/graph/revision.ts';
-import { sha256Digest128 } from '../../src/runtime/digest.ts';
+import { type RevisionId, revisionDigestOf } from '../../src/core/document/graph/revision.ts';
+import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
+import type { ReplicatedRevision } from '../../src/storage/database/model.ts';
 import { database } from '../database-requests.ts';
 import { cpuMicroseconds, freePort, load, startProcess, stopProcess, waitUntilAnswers } from '../processes.ts';
 import type { BenchSample } from '../rows.ts';

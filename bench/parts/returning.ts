@@ -9,9 +9,9 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { statusListedDatabasesMax } from '../../src/cli/output/status-text.ts';
-import { raftGroupDefaults } from '../../src/log/group/settings.ts';
-import type { ClusterStatusResponse } from '../../src/overview/core/status-responses.ts';
+import type { ClusterStatusResponse } from '../../src/core/overview/status-responses.ts';
+import { raftGroupDefaults } from '../../src/replication/log/group/settings.ts';
+import { statusListedDatabasesMax } from '../../src/tools/cli/output/status-text.ts';
 import { agingSample, type DatabaseCountFigure } from '../aging-rows.ts';
 import { until } from '../clusters/cluster.ts';
 import {

@@ -1,8 +1,8 @@
 /** What signing in by a token and sharing cost on one node: a request, an idle device, and a person's list among many databases. */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import { memoryStorage, openDevice } from '../../src/device/device.ts';
-import { databaseCreatorNameHashOf } from '../../src/sharing/shared-database-names.ts';
+import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
+import { databaseCreatorNameHashOf } from '../../src/server/sharing/shared-database-names.ts';
 import { testProvider } from '../../src/testing.ts';
 import { until } from '../clusters/cluster.ts';
 import { newMembers, programOf } from '../clusters/tercet.ts';

@@ -3,7 +3,7 @@
  * between the live ones, by id and by sequence. Both get each request in turns, and a row is the ratio of the medians.
  */
 
-import { type Device, memoryStorage, openDevice } from '../../src/device/device.ts';
+import { type Device, memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { agingSample, type TombstoneFigure } from '../aging-rows.ts';
 import { until } from '../clusters/cluster.ts';
 import { type BenchStrategy, creationQueryOf, tercetCluster } from '../clusters/tercet.ts';

@@ -6,10 +6,10 @@
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { request } from 'node:http';
-import { ChangeNotificationStream } from '../../src/client/change-notification-stream.ts';
-import { readResponseText } from '../../src/client/response-lines.ts';
-import type { ChangeBatch, StreamCursor } from '../../src/sync/core/change-batches.ts';
-import type { DocumentDelta } from '../../src/sync/core/document-delta.ts';
+import type { ChangeBatch, StreamCursor } from '../../src/core/sync/change-batches.ts';
+import type { DocumentDelta } from '../../src/core/sync/document-delta.ts';
+import { ChangeNotificationStream } from '../../src/sdk/client/change-notification-stream.ts';
+import { readResponseText } from '../../src/sdk/client/response-lines.ts';
 import { documentOf } from '../delivery/content.ts';
 import { type HostAndPort, HttpConnection, requestText } from '../http-connection.ts';
 

@@ -1,7 +1,7 @@
 /** Rooms of ten people at three nodes. Each room is a database, and its people are spread over the nodes. */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import { forEachConcurrently } from '../../src/runtime/bounded-concurrency.ts';
+import { forEachConcurrently } from '../../src/core/runtime/bounded-concurrency.ts';
 import { until } from '../clusters/cluster.ts';
 import { requestJson } from '../database-requests.ts';
 import type { HostAndPort } from '../http-connection.ts';

@@ -1,6 +1,6 @@
 /** Tercet through its typed client. All wires to one node share a client, as those of etcd's npm client do. */
 
-import { connect, type Database } from '../../src/client/client.ts';
+import { connect, type Database } from '../../src/sdk/client/client.ts';
 import type { HostAndPort } from '../http-connection.ts';
 import { groupDatabase } from './http.ts';
 import type { WireConnection } from './wire.ts';

@@ -1,6 +1,6 @@
 /** Reads and changes who may do what in a database. */
 
-import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
+import { stringifyLosslessJson } from '../../src/core/document/json/lossless-json.ts';
 import { isAddressable, pathOf } from '../api/paths.ts';
 import { ask, request } from '../api/requests.ts';
 import { isAdmin, person } from '../api/session.ts';

@@ -1,7 +1,7 @@
 /** The members and admins of a `_security` as lists of lines. All else in the object stays as it is. */
 
 import { useState } from 'preact/hooks';
-import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
+import { stringifyLosslessJson } from '../../src/core/document/json/lossless-json.ts';
 import { isAdmin } from '../api/session.ts';
 import { useAction, useAnswer } from '../parts/answers.ts';
 import { LinesField, linesOf, submitted } from '../parts/field.tsx';

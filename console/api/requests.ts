@@ -4,8 +4,8 @@
  */
 
 import { dictionary } from '../../examples/shared/language.ts';
-import { errorSubcodeFromReason } from '../../src/errors/error-messages.ts';
-import { describeProxyAnswer, isHtmlPage, parseRefusalBody } from '../../src/errors/proxy-answers.ts';
+import { errorSubcodeFromReason } from '../../src/core/errors/error-messages.ts';
+import { describeProxyAnswer, isHtmlPage, parseRefusalBody } from '../../src/core/errors/proxy-answers.ts';
 import { askedNode, leaveNode } from './nodes.ts';
 import { type Query, queryText } from './paths.ts';
 import { person, untilSignedIn } from './session.ts';

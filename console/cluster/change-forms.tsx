@@ -1,9 +1,9 @@
 /** The dialogs that change the leader and the members. Each says what would happen before it does anything. */
 
 import { useState } from 'preact/hooks';
-import { nodeNamesOf, type ObservedClusterState } from '../../src/overview/core/observed-cluster-state.ts';
-import type { RemovalPlanResponse } from '../../src/overview/core/status-responses.ts';
-import { majoritySizeOf } from '../../src/replication/quorum.ts';
+import { nodeNamesOf, type ObservedClusterState } from '../../src/core/overview/observed-cluster-state.ts';
+import type { RemovalPlanResponse } from '../../src/core/overview/status-responses.ts';
+import { majoritySizeOf } from '../../src/core/replication/quorum.ts';
 import { pathOf } from '../api/paths.ts';
 import { ask } from '../api/requests.ts';
 import { type Answer, useAnswer } from '../parts/answers.ts';

@@ -1,7 +1,7 @@
 /** The changes that an operator makes to a cluster, and their buttons. */
 
-import { nodeNamesOf, type ObservedClusterState } from '../../src/overview/core/observed-cluster-state.ts';
-import type { ClusterOverviewNode } from '../../src/overview/core/overview.ts';
+import { nodeNamesOf, type ObservedClusterState } from '../../src/core/overview/observed-cluster-state.ts';
+import type { ClusterOverviewNode } from '../../src/core/overview/overview.ts';
 import { Adding, Forcing, Leading, Removing, Voting } from './change-forms.tsx';
 import { words } from './change-words.ts';
 import { clusterNow, exactTime } from './times.ts';

@@ -6,10 +6,10 @@ import {
   lastBackupPointsOf,
   nodeDatabaseCount,
   type ObservedClusterState,
-} from '../../src/overview/core/observed-cluster-state.ts';
-import type { ClusterOverviewNode } from '../../src/overview/core/overview.ts';
-import { formatAge } from '../../src/overview/short-time.ts';
-import { majoritySizeOf } from '../../src/replication/quorum.ts';
+} from '../../src/core/overview/observed-cluster-state.ts';
+import type { ClusterOverviewNode } from '../../src/core/overview/overview.ts';
+import { majoritySizeOf } from '../../src/core/replication/quorum.ts';
+import { formatAge } from '../../src/server/overview/short-time.ts';
 import { shownCount } from '../parts/figures.ts';
 import { linkTo } from '../shell/place.ts';
 import { ChangeButton, ChangeDialog, type RequestedClusterChange } from './changes.tsx';

@@ -1,7 +1,7 @@
 /** One line of epochs for the cluster, and one for each region. It ends at the present, and scrolls back. */
 
 import { Fragment } from 'preact';
-import type { ObservedClusterState } from '../../src/overview/core/observed-cluster-state.ts';
+import type { ObservedClusterState } from '../../src/core/overview/observed-cluster-state.ts';
 import { epochClass, roleSymbol } from '../diagram/epochs.ts';
 import { shownSpan } from '../parts/spans.ts';
 import { type Epoch, epochsOf } from './history.ts';

@@ -3,7 +3,7 @@
 import { computed } from '@preact/signals';
 import { useState } from 'preact/hooks';
 import { dictionary } from '../../examples/shared/language.ts';
-import type { ClusterEvent } from '../../src/overview/core/events.ts';
+import type { ClusterEvent } from '../../src/core/overview/events.ts';
 import { roleName } from '../diagram/epochs.ts';
 import { incidentsOf } from './history.ts';
 import { exactTime } from './times.ts';

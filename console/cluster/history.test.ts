@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { ClusterEvent, ClusterEventPayload } from '../../src/overview/core/events.ts';
+import type { ClusterEvent, ClusterEventPayload } from '../../src/core/overview/events.ts';
 import { epochsOf, incidentsOf, withEvents } from './history.ts';
 
 const seen = (ms: number, node: string, fact: ClusterEventPayload): ClusterEvent => ({

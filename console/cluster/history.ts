@@ -1,6 +1,6 @@
 /** Turns the events of all nodes into one history: the epochs of a group, and each incident once. */
 
-import { type ClusterEvent, clusterEventKeyOf } from '../../src/overview/core/events.ts';
+import { type ClusterEvent, clusterEventKeyOf } from '../../src/core/overview/events.ts';
 
 /** A node keeps as many. */
 export const eventsPerNodeMax = 1_000;

@@ -1,9 +1,9 @@
 /** One node: its role, how far it is, its disk, and the changes that apply to it. */
 
-import { healthyReplicationLagMsMax, isDiskSpaceLow } from '../../src/overview/core/health-findings.ts';
-import { nodeNamesOf, type ObservedClusterState } from '../../src/overview/core/observed-cluster-state.ts';
-import type { ClusterOverviewNode } from '../../src/overview/core/overview.ts';
-import type { ReplicationLinkJson } from '../../src/overview/core/status-responses.ts';
+import { healthyReplicationLagMsMax, isDiskSpaceLow } from '../../src/core/overview/health-findings.ts';
+import { nodeNamesOf, type ObservedClusterState } from '../../src/core/overview/observed-cluster-state.ts';
+import type { ClusterOverviewNode } from '../../src/core/overview/overview.ts';
+import type { ReplicationLinkJson } from '../../src/core/overview/status-responses.ts';
 import { hasStatus } from '../api/requests.ts';
 import { epochClass, roleName, roleSymbol } from '../diagram/epochs.ts';
 import { shownBytes, shownCount } from '../parts/figures.ts';

@@ -1,7 +1,7 @@
 /** Times on the cluster page. They follow the clock of the asked node, because that of the browser may be wrong. */
 
 import { language } from '../../examples/shared/language.ts';
-import { formatTimeOfDay } from '../../src/overview/short-time.ts';
+import { formatTimeOfDay } from '../../src/server/overview/short-time.ts';
 import { overview } from './watch.ts';
 
 export function clusterNow(): number {

@@ -4,9 +4,9 @@
  */
 
 import { batch, computed, signal } from '@preact/signals';
-import type { ClusterEvent } from '../../src/overview/core/events.ts';
-import { observedClusterStateOf } from '../../src/overview/core/observed-cluster-state.ts';
-import type { ClusterOverview } from '../../src/overview/core/overview.ts';
+import type { ClusterEvent } from '../../src/core/overview/events.ts';
+import { observedClusterStateOf } from '../../src/core/overview/observed-cluster-state.ts';
+import type { ClusterOverview } from '../../src/core/overview/overview.ts';
 import { learnNodes } from '../api/nodes.ts';
 import { ask, hasStatus } from '../api/requests.ts';
 import { person, untilSignedIn } from '../api/session.ts';

@@ -1,8 +1,8 @@
 /** Reads the sides of a conflict, and settles it. */
 
-import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
-import { diffDocumentFields, type FieldDifference } from '../../src/document/merge/field-differences.ts';
-import { documentRuleScope, ruleScopeAtPath } from '../../src/document/merge/field-rules.ts';
+import { stringifyLosslessJson } from '../../src/core/document/json/lossless-json.ts';
+import { diffDocumentFields, type FieldDifference } from '../../src/core/document/merge/field-differences.ts';
+import { documentRuleScope, ruleScopeAtPath } from '../../src/core/document/merge/field-rules.ts';
 import { documentPath, pathOf } from '../api/paths.ts';
 import { ask, request } from '../api/requests.ts';
 import { readInfo } from '../databases/infos.ts';

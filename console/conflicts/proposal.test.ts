@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { diffDocumentFields } from '../../src/document/merge/field-differences.ts';
-import { documentRuleScope } from '../../src/document/merge/field-rules.ts';
+import { diffDocumentFields } from '../../src/core/document/merge/field-differences.ts';
+import { documentRuleScope } from '../../src/core/document/merge/field-rules.ts';
 import { applyChanges, equallyChangedTallies, isClash } from './proposal.ts';
 
 test.each([

@@ -1,10 +1,10 @@
 /** A merge for a person to begin with. Unlike the nodes' rule, it does not give up at a clash. */
 
-import { valueAtFieldPath } from '../../src/document/json/field-paths.ts';
-import { isJsonObject, type JsonObject } from '../../src/document/json/json-values.ts';
-import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
-import type { FieldDifference, FieldValueOrMissing } from '../../src/document/merge/field-differences.ts';
-import type { FieldRuleScope } from '../../src/document/merge/field-rules.ts';
+import { valueAtFieldPath } from '../../src/core/document/json/field-paths.ts';
+import { isJsonObject, type JsonObject } from '../../src/core/document/json/json-values.ts';
+import { stringifyLosslessJson } from '../../src/core/document/json/lossless-json.ts';
+import type { FieldDifference, FieldValueOrMissing } from '../../src/core/document/merge/field-differences.ts';
+import type { FieldRuleScope } from '../../src/core/document/merge/field-rules.ts';
 
 /** Nodes send members in one order, so equal values have equal texts. */
 function changesOf({ before, values }: FieldDifference): readonly FieldValueOrMissing[] {

@@ -4,7 +4,7 @@ import './field-rules.css';
 import { Trash2 } from 'lucide-preact';
 import { useId, useLayoutEffect, useRef } from 'preact/hooks';
 import { dictionary } from '../../examples/shared/language.ts';
-import type { FieldRuleName, FieldRules } from '../../src/document/merge/field-rules.ts';
+import type { FieldRuleName, FieldRules } from '../../src/core/document/merge/field-rules.ts';
 import { Field } from '../parts/field.tsx';
 
 const words = dictionary({

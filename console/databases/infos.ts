@@ -1,6 +1,6 @@
 /** The figures of databases. */
 
-import type { FieldRules } from '../../src/document/merge/field-rules.ts';
+import type { FieldRules } from '../../src/core/document/merge/field-rules.ts';
 import { pathOf, type Query } from '../api/paths.ts';
 import { ask, Refusal } from '../api/requests.ts';
 import { overview } from '../cluster/watch.ts';

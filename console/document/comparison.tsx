@@ -1,7 +1,7 @@
 /** One revision, with what it changed in another one. */
 
-import type { JsonObject } from '../../src/document/json/json-values.ts';
-import { diffDocumentFields } from '../../src/document/merge/field-differences.ts';
+import type { JsonObject } from '../../src/core/document/json/json-values.ts';
+import { diffDocumentFields } from '../../src/core/document/merge/field-differences.ts';
 import { shortRevision } from '../documents/revision-name.tsx';
 import { type Address, contentOf, readStored } from '../documents/stored.ts';
 import { words } from '../documents/words.ts';

@@ -1,7 +1,7 @@
 /** The first members of documents, for lists. A page of whole bodies could have 200 MB, so the reading breaks off in a long one. */
 
-import type { JsonObject } from '../../src/document/json/json-values.ts';
-import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
+import type { JsonObject } from '../../src/core/document/json/json-values.ts';
+import { stringifyLosslessJson } from '../../src/core/document/json/lossless-json.ts';
 import { pathOf } from '../api/paths.ts';
 import { request } from '../api/requests.ts';
 import { readObject } from '../json/reading.ts';

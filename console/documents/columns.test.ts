@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { parseFieldPath, valueAtFieldPath } from '../../src/document/json/field-paths.ts';
+import { parseFieldPath, valueAtFieldPath } from '../../src/core/document/json/field-paths.ts';
 import { columnsOf, fieldsAskedBy, fieldsOf } from './columns.ts';
 
 test('each field that is offered leads to a value of the document', () => {

@@ -1,7 +1,7 @@
 /** Which fields documents have, and which of them a list shows when the person names none. */
 
-import { formatFieldPath } from '../../src/document/json/field-paths.ts';
-import { isJsonObject, type JsonObject } from '../../src/document/json/json-values.ts';
+import { formatFieldPath } from '../../src/core/document/json/field-paths.ts';
+import { isJsonObject, type JsonObject } from '../../src/core/document/json/json-values.ts';
 
 const columnsMax = 6;
 const fieldsMax = 100;

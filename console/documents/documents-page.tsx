@@ -1,6 +1,6 @@
 import { ArrowDown, ArrowUp, ChevronsUpDown } from 'lucide-preact';
 import { useRef, useState } from 'preact/hooks';
-import type { JsonObject } from '../../src/document/json/json-values.ts';
+import type { JsonObject } from '../../src/core/document/json/json-values.ts';
 import { ExportButton } from '../files/export-button.tsx';
 import { words as fileWords } from '../files/words.ts';
 import { useAnswer } from '../parts/answers.ts';

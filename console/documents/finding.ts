@@ -1,8 +1,8 @@
 /** One page of documents. It has ids, revisions and some fields, and never long bodies. */
 
-import { parseFieldPath, valueAtFieldPath } from '../../src/document/json/field-paths.ts';
-import { isJsonObject, type JsonObject } from '../../src/document/json/json-values.ts';
-import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
+import { parseFieldPath, valueAtFieldPath } from '../../src/core/document/json/field-paths.ts';
+import { isJsonObject, type JsonObject } from '../../src/core/document/json/json-values.ts';
+import { stringifyLosslessJson } from '../../src/core/document/json/lossless-json.ts';
 import { pathOf, rangeOf } from '../api/paths.ts';
 import { ask, request } from '../api/requests.ts';
 import { readObject } from '../json/reading.ts';

@@ -1,7 +1,7 @@
 /** Says which index a query read and how much, and offers to create the index that it lacks. */
 
 import { dictionary } from '../../examples/shared/language.ts';
-import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
+import { stringifyLosslessJson } from '../../src/core/document/json/lossless-json.ts';
 import { useIsAdminOf } from '../access/own-right.ts';
 import { pathOf } from '../api/paths.ts';
 import { ask } from '../api/requests.ts';

@@ -1,6 +1,6 @@
 /** Reads and writes a document. Its body stays the text that the node sent, or that the person typed. */
 
-import type { JsonObject } from '../../src/document/json/json-values.ts';
+import type { JsonObject } from '../../src/core/document/json/json-values.ts';
 import { documentPath, pathOf } from '../api/paths.ts';
 import { hasStatus, request } from '../api/requests.ts';
 import { checkObject, readObject } from '../json/reading.ts';

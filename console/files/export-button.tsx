@@ -1,9 +1,9 @@
 /** Downloads documents as a file, by the code of `tercet export`. */
 
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { JsonObject } from '../../src/document/json/json-values.ts';
-import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
-import type { ExportFormat } from '../../src/files/export-documents.ts';
+import type { JsonObject } from '../../src/core/document/json/json-values.ts';
+import { stringifyLosslessJson } from '../../src/core/document/json/lossless-json.ts';
+import type { ExportFormat } from '../../src/tools/files/export-documents.ts';
 import { fieldsInList, listCompletions } from '../documents/completions.ts';
 import { Field } from '../parts/field.tsx';
 import { shownCount } from '../parts/figures.ts';
@@ -43,7 +43,7 @@ function ExportDialog({ db, selector, fields, known, onClose }: ExportProps & { 
   const closing = useRef(new AbortController()).current;
   useEffect(() => () => closing.abort(), [closing]);
   const download = async (field: (name: string) => string) => {
-    const { exportDocuments } = await import('../../src/files/export-documents.ts');
+    const { exportDocuments } = await import('../../src/tools/files/export-documents.ts');
     const format = field('format') as ExportFormat;
     const named = fieldsInList(field('fields'));
     const options = {

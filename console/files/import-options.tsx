@@ -1,6 +1,6 @@
 /** The options that settle what the content of a file does not tell, and the way from a remark to its option. */
 
-import type { ImportExportOptionName, ImportFileOptions } from '../../src/files/rows.ts';
+import type { ImportExportOptionName, ImportFileOptions } from '../../src/tools/files/rows.ts';
 import { fieldsInList } from '../documents/completions.ts';
 import { Field, submitted } from '../parts/field.tsx';
 import type { ImportOptions } from './imports.ts';

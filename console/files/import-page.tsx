@@ -1,7 +1,7 @@
 import './files.css';
 import { useRef } from 'preact/hooks';
-import { parseFieldPath, valueAtFieldPath } from '../../src/document/json/field-paths.ts';
-import { ImportExportError, type ImportRowDiagnostic } from '../../src/files/rows.ts';
+import { parseFieldPath, valueAtFieldPath } from '../../src/core/document/json/field-paths.ts';
+import { ImportExportError, type ImportRowDiagnostic } from '../../src/tools/files/rows.ts';
 import { fieldsOf } from '../documents/columns.ts';
 import { words as documentWords } from '../documents/words.ts';
 import { useAnswer } from '../parts/answers.ts';

@@ -1,11 +1,11 @@
 /** Previews a file and imports it, by the code of `tercet import`. */
 
-import { iterateByteStream } from '../../src/files/byte-streams.ts';
-import { describeFieldChange } from '../../src/files/field-edits.ts';
-import { type OpenedImportFile, openImportFile } from '../../src/files/import-file.ts';
-import type { PlannedWrite } from '../../src/files/import-plans.ts';
-import { importRows } from '../../src/files/import-rows.ts';
-import { type ImportDocumentRow, ImportExportError, type ImportRowDiagnostic } from '../../src/files/rows.ts';
+import { iterateByteStream } from '../../src/tools/files/byte-streams.ts';
+import { describeFieldChange } from '../../src/tools/files/field-edits.ts';
+import { type OpenedImportFile, openImportFile } from '../../src/tools/files/import-file.ts';
+import type { PlannedWrite } from '../../src/tools/files/import-plans.ts';
+import { importRows } from '../../src/tools/files/import-rows.ts';
+import { type ImportDocumentRow, ImportExportError, type ImportRowDiagnostic } from '../../src/tools/files/rows.ts';
 import { type Import, type ImportRun, importOf, isRunning, type ShownWrite } from './imports.ts';
 import { postTo } from './posting.ts';
 

@@ -1,10 +1,10 @@
 /** The import of each database. It goes on while the person looks at other pages, and the browser asks before it ends one. */
 
 import { type Signal, signal } from '@preact/signals';
-import type { describeFieldChange } from '../../src/files/field-edits.ts';
-import type { ImportWriteOptions, PlannedWrite } from '../../src/files/import-plans.ts';
-import type { ImportCounts, ImportLosses } from '../../src/files/import-rows.ts';
-import type { ImportFileOptions, ImportRowDiagnostic } from '../../src/files/rows.ts';
+import type { describeFieldChange } from '../../src/tools/files/field-edits.ts';
+import type { ImportWriteOptions, PlannedWrite } from '../../src/tools/files/import-plans.ts';
+import type { ImportCounts, ImportLosses } from '../../src/tools/files/import-rows.ts';
+import type { ImportFileOptions, ImportRowDiagnostic } from '../../src/tools/files/rows.ts';
 
 export type ImportOptions = ImportFileOptions & ImportWriteOptions;
 

@@ -1,4 +1,4 @@
-import type { PostJsonToDatabase } from '../../src/files/stored-documents.ts';
+import type { PostJsonToDatabase } from '../../src/tools/files/stored-documents.ts';
 import { pathOf } from '../api/paths.ts';
 import { request } from '../api/requests.ts';
 

@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
+import { stringifyLosslessJson } from '../../src/core/document/json/lossless-json.ts';
 import { useIsAdminOf } from '../access/own-right.ts';
 import { fieldsInList, listCompletions } from '../documents/completions.ts';
 import { sampleFields } from '../documents/finding.ts';

@@ -1,7 +1,7 @@
 /** The indexes of queries, and how far the index of a design document is. */
 
-import type { JsonObject } from '../../src/document/json/json-values.ts';
-import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
+import type { JsonObject } from '../../src/core/document/json/json-values.ts';
+import { stringifyLosslessJson } from '../../src/core/document/json/lossless-json.ts';
 import { documentPath, pathOf } from '../api/paths.ts';
 import { ask, request } from '../api/requests.ts';
 import { readObject } from '../json/reading.ts';

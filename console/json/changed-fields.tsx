@@ -2,9 +2,9 @@
 
 import { useMemo } from 'preact/hooks';
 import { dictionary } from '../../examples/shared/language.ts';
-import { formatFieldPath } from '../../src/document/json/field-paths.ts';
-import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
-import type { FieldValueOrMissing } from '../../src/document/merge/field-differences.ts';
+import { formatFieldPath } from '../../src/core/document/json/field-paths.ts';
+import { stringifyLosslessJson } from '../../src/core/document/json/lossless-json.ts';
+import type { FieldValueOrMissing } from '../../src/core/document/merge/field-differences.ts';
 import { diffTexts } from './text-diff.ts';
 
 const words = dictionary({

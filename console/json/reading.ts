@@ -1,6 +1,6 @@
 import { dictionary } from '../../examples/shared/language.ts';
-import { isJsonObject, type JsonObject } from '../../src/document/json/json-values.ts';
-import { parseLosslessJson } from '../../src/document/json/lossless-json.ts';
+import { isJsonObject, type JsonObject } from '../../src/core/document/json/json-values.ts';
+import { parseLosslessJson } from '../../src/core/document/json/lossless-json.ts';
 
 const words = dictionary({
   en: { broken: 'The text is not JSON', noObject: 'The text must be one object: { … }' },

@@ -3,7 +3,7 @@
 import type { ComponentProps } from 'preact';
 import { useId, useState } from 'preact/hooks';
 import { dictionary } from '../../examples/shared/language.ts';
-import { findMostSimilarName } from '../../src/errors/nearest-name.ts';
+import { findMostSimilarName } from '../../src/core/errors/nearest-name.ts';
 import { useAnswer } from './answers.ts';
 import { Field } from './field.tsx';
 

@@ -1,5 +1,5 @@
-import { ExactNumber } from '../../src/document/json/exact-number.ts';
-import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
+import { ExactNumber } from '../../src/core/document/json/exact-number.ts';
+import { stringifyLosslessJson } from '../../src/core/document/json/lossless-json.ts';
 
 const cellCharactersMax = 120;
 

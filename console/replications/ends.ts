@@ -1,6 +1,6 @@
 /** The source or the target of a replication, between its document and the fields of a form. A password never goes into a field. */
 
-import { isJsonObject, type JsonObject } from '../../src/document/json/json-values.ts';
+import { isJsonObject, type JsonObject } from '../../src/core/document/json/json-values.ts';
 
 export interface TypedEnd {
   /** The name of a database, or a URL without credentials. */

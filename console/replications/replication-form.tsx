@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import type { JsonObject } from '../../src/document/json/json-values.ts';
+import type { JsonObject } from '../../src/core/document/json/json-values.ts';
 import { rangeOf } from '../api/paths.ts';
 import { ask } from '../api/requests.ts';
 import { overview } from '../cluster/watch.ts';

@@ -1,8 +1,8 @@
 /** The settings that change at once. Only those that the person has touched are sent, so the changes of others stay. */
 
 import { useState } from 'preact/hooks';
-import type { LeaderlessPreset, LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { doReadWriteQuorumsOverlap, leaderlessPresets } from '../../src/leaderless/core/presets.ts';
+import type { LeaderlessPreset, LeaderlessSettings } from '../../src/core/leaderless/leaderless-settings.ts';
+import { doReadWriteQuorumsOverlap, leaderlessPresets } from '../../src/core/leaderless/presets.ts';
 import { pathOf } from '../api/paths.ts';
 import { ask } from '../api/requests.ts';
 import { type FieldRuleRow, FieldRuleRows, fieldRulesOfRows } from '../databases/field-rules.tsx';

@@ -1,6 +1,6 @@
 /** Turns a trace into the chart of the laboratory's diagram. */
 
-import type { TracedMessageKind, WriteTrace, WriteTraceEvent } from '../../src/traces/core/trace.ts';
+import type { TracedMessageKind, WriteTrace, WriteTraceEvent } from '../../src/core/traces/trace.ts';
 import type { Arrow, Band, Chart, Mark } from '../diagram/chart.ts';
 import { roleSymbol } from '../diagram/epochs.ts';
 import { words } from './words.ts';

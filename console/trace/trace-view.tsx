@@ -1,7 +1,7 @@
 /** One trace: what the client waited for, the diagram, and its steps as a table. */
 
 import { useEffect, useState } from 'preact/hooks';
-import type { WriteTrace } from '../../src/traces/core/trace.ts';
+import type { WriteTrace } from '../../src/core/traces/trace.ts';
 import { pathOf } from '../api/paths.ts';
 import { ask } from '../api/requests.ts';
 import { type Chart, causesOf } from '../diagram/chart.ts';

@@ -1,6 +1,6 @@
 /** Reads and writes the views of design documents. All other members of a design document keep their text. */
 
-import { isJsonObject, type JsonObject } from '../../src/document/json/json-values.ts';
+import { isJsonObject, type JsonObject } from '../../src/core/document/json/json-values.ts';
 import { pathOf } from '../api/paths.ts';
 import { ask, hasStatus } from '../api/requests.ts';
 import { deleteStored, readStored, writeStored } from '../documents/stored.ts';

@@ -1,8 +1,8 @@
 /** Planted bugs of nodes that are being filled, and of drops; see ../canaries.ts. Most of them wrap a production core. */
 
-import { decideRegionFormation } from '../../src/multi-leader/core/region-formation.ts';
-import { initialReadinessStage, nextReadinessStage, notReadyReasonOf } from '../../src/replication/readiness.ts';
-import { DropGuardWriteTracker } from '../../src/replication/unconfirmed-writes.ts';
+import { initialReadinessStage, nextReadinessStage, notReadyReasonOf } from '../../src/core/replication/readiness.ts';
+import { DropGuardWriteTracker } from '../../src/core/replication/unconfirmed-writes.ts';
+import { decideRegionFormation } from '../../src/replication/multi-leader/core/region-formation.ts';
 
 export const productionDecisions = {
   decideRegionFormation,

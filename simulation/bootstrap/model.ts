@@ -3,7 +3,7 @@
  * when a majority is in touch, and each node applies it at its own pace: the profiles of ../profiles.ts run Raft itself.
  */
 
-import type { NodeReadinessStage } from '../../src/replication/readiness.ts';
+import type { NodeReadinessStage } from '../../src/core/replication/readiness.ts';
 
 export interface KnownDatabase {
   readonly name: string;

@@ -1,6 +1,5 @@
 /** One run of a node, from its start to its crash. The production cores make its decisions. */
 
-import type { RegionStatus } from '../../src/multi-leader/core/region-formation.ts';
 import {
   isNodeBootstrapStage,
   mayStartMultiLeaderPull,
@@ -8,8 +7,9 @@ import {
   type NodeReadinessStage,
   type RegionJoinState,
   type ReplicaRequestKind,
-} from '../../src/replication/readiness.ts';
-import type { DropGuardWriteTracker } from '../../src/replication/unconfirmed-writes.ts';
+} from '../../src/core/replication/readiness.ts';
+import type { DropGuardWriteTracker } from '../../src/core/replication/unconfirmed-writes.ts';
+import type { RegionStatus } from '../../src/replication/multi-leader/core/region-formation.ts';
 import type { SeededRandom } from '../random.ts';
 import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { BootstrapDecisions } from './canaries.ts';

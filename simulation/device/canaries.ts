@@ -1,16 +1,16 @@
-/** Planted bugs of devices; see ../canaries.ts. Each replaces one part of src/device/core, or the nodes' judgement of visits. */
+/** Planted bugs of devices; see ../canaries.ts. Each replaces one part of src/sdk/device/core, or the nodes' judgement of visits. */
 
-import { BatchApplier } from '../../src/device/core/batch-changes.ts';
-import { stepBatchSchedule } from '../../src/device/core/batch-schedule.ts';
-import type { DeviceDocumentEntry } from '../../src/device/core/document-entry.ts';
-import { replicaChangeFromPull } from '../../src/device/core/pulled-batch.ts';
+import { decideSyncAfterReplicaChange } from '../../src/core/sync/device-visits.ts';
+import { BatchApplier } from '../../src/sdk/device/core/batch-changes.ts';
+import { stepBatchSchedule } from '../../src/sdk/device/core/batch-schedule.ts';
+import type { DeviceDocumentEntry } from '../../src/sdk/device/core/document-entry.ts';
+import { replicaChangeFromPull } from '../../src/sdk/device/core/pulled-batch.ts';
 import {
   applyPushAcknowledgement,
   buildDocumentPushOffer,
   freezeDraftRevisions,
-} from '../../src/device/core/push-offers.ts';
-import { stepSyncSchedule } from '../../src/device/core/sync-schedule.ts';
-import { decideSyncAfterReplicaChange } from '../../src/sync/core/device-visits.ts';
+} from '../../src/sdk/device/core/push-offers.ts';
+import { stepSyncSchedule } from '../../src/sdk/device/core/sync-schedule.ts';
 
 export const productionCore = {
   replicaChangeFromPull,

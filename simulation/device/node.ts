@@ -1,31 +1,35 @@
 /** A node as phones see it. It joins, copies and settles as a simulated region does, and answers like `_sync` and `_news`. */
 
-import { portableDigest128 } from '../../src/client/sha256.ts';
-import type { ReplicationStrategyName } from '../../src/config/strategies.ts';
-import { PeerFeedSequenceMapper } from '../../src/database/feed/peer-feed-positions.ts';
-import type { DocumentDeltaBatch } from '../../src/device/core/batch-schedule.ts';
-import { decodeUtf8, encodeUtf8 } from '../../src/device/core/edits.ts';
-import type { PulledDocumentBatch } from '../../src/device/core/pulled-batch.ts';
-import type { DocumentPushOffer } from '../../src/device/core/push-offers.ts';
-import type { RevisionId } from '../../src/document/graph/revision.ts';
+import type { ReplicationStrategyName } from '../../src/core/config/strategies.ts';
+import type { RevisionId } from '../../src/core/document/graph/revision.ts';
 import {
   appendFeedChapter,
   type FeedChapter,
   feedChapterAt,
   isPositionInFeedChapters,
-} from '../../src/replication/feed-chapters.ts';
-import { type FeedPosition, feedResumeSequenceOf, mergeFeedPositions } from '../../src/replication/feed-position.ts';
+} from '../../src/core/replication/feed-chapters.ts';
+import {
+  type FeedPosition,
+  feedResumeSequenceOf,
+  mergeFeedPositions,
+} from '../../src/core/replication/feed-position.ts';
 import type {
   DeviceReplicaVisit,
   DeviceReplicaVisitHistory,
   SessionDataReachability,
-} from '../../src/sync/core/device-visits.ts';
-import { encodeDocumentDelta } from '../../src/sync/core/document-delta.ts';
+} from '../../src/core/sync/device-visits.ts';
+import { encodeDocumentDelta } from '../../src/core/sync/document-delta.ts';
 import {
   buildSyncedDocument,
   removedSyncedDocument,
   type SyncedDocument,
-} from '../../src/sync/core/synced-document.ts';
+} from '../../src/core/sync/synced-document.ts';
+import { portableDigest128 } from '../../src/sdk/client/sha256.ts';
+import type { DocumentDeltaBatch } from '../../src/sdk/device/core/batch-schedule.ts';
+import { decodeUtf8, encodeUtf8 } from '../../src/sdk/device/core/edits.ts';
+import type { PulledDocumentBatch } from '../../src/sdk/device/core/pulled-batch.ts';
+import type { DocumentPushOffer } from '../../src/sdk/device/core/push-offers.ts';
+import { PeerFeedSequenceMapper } from '../../src/storage/database/feed/peer-feed-positions.ts';
 import { noRegionsCanary } from '../regions/canaries.ts';
 import { conflictsIn, resolvingRevisions } from '../regions/conflict-resolution.ts';
 import {
@@ -194,7 +198,7 @@ export class SyncNode {
     return place === 0 || this.#otherFeeds.includes({ incarnation: feed, place, chapter });
   }
 
-  /** As src/sessions does. A leaderless replica fetches the data, which may take longer than a request waits. */
+  /** As src/server/sessions does. A leaderless replica fetches the data, which may take longer than a request waits. */
   #locate(visit: DeviceReplicaVisit): SessionDataReachability {
     const { chance, nodes, strategy } = this.#cluster;
     if (this.#holds(visit)) return 'here';

@@ -1,9 +1,9 @@
 /** A person who only ever adds words, each of them once. So every word must be there in the end. */
 
-import { deviceEntryLiveLeaves, findDescendantLeaf } from '../../src/device/core/document-entry.ts';
-import { applyDraftSaveToDeviceEntry } from '../../src/device/core/draft-saves.ts';
-import { applyDeviceEdit, canonicalDocumentBodyOf } from '../../src/device/core/edits.ts';
-import type { SyncedRevision } from '../../src/sync/core/synced-document.ts';
+import type { SyncedRevision } from '../../src/core/sync/synced-document.ts';
+import { deviceEntryLiveLeaves, findDescendantLeaf } from '../../src/sdk/device/core/document-entry.ts';
+import { applyDraftSaveToDeviceEntry } from '../../src/sdk/device/core/draft-saves.ts';
+import { applyDeviceEdit, canonicalDocumentBodyOf } from '../../src/sdk/device/core/edits.ts';
 import type { SeededRandom } from '../random.ts';
 import type { SyncingPhone } from './phone.ts';
 

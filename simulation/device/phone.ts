@@ -1,22 +1,22 @@
-/** A phone: the cores of src/device, with a simulated line and storage in place of the drivers that need a browser. */
+/** A phone: the cores of src/sdk/device, with a simulated line and storage in place of the drivers that need a browser. */
 
-import { portableDigest128 } from '../../src/client/sha256.ts';
+import { portableDigest128 } from '../../src/sdk/client/sha256.ts';
 import {
   awaitsAnswerById,
   type DeviceEntryChange,
   type DeviceWriteContext,
   hasUnsentRevisions,
-} from '../../src/device/core/document-entry.ts';
-import { createFieldMerger } from '../../src/device/core/field-merger.ts';
+} from '../../src/sdk/device/core/document-entry.ts';
+import { createFieldMerger } from '../../src/sdk/device/core/field-merger.ts';
 import {
   type DeviceReplicaChange,
   DeviceReplicaPageIndex,
   type DeviceStoragePage,
-} from '../../src/device/core/pages.ts';
-import { replicaChangeFromPush } from '../../src/device/core/pulled-batch.ts';
-import { applyPushRefusal } from '../../src/device/core/push-offers.ts';
-import { RecentlyAcknowledgedPushes } from '../../src/device/core/push-receipts.ts';
-import { initialSyncSchedule, type SyncScheduleEvent, syncFailureOf } from '../../src/device/core/sync-schedule.ts';
+} from '../../src/sdk/device/core/pages.ts';
+import { replicaChangeFromPush } from '../../src/sdk/device/core/pulled-batch.ts';
+import { applyPushRefusal } from '../../src/sdk/device/core/push-offers.ts';
+import { RecentlyAcknowledgedPushes } from '../../src/sdk/device/core/push-receipts.ts';
+import { initialSyncSchedule, type SyncScheduleEvent, syncFailureOf } from '../../src/sdk/device/core/sync-schedule.ts';
 import type { SeededRandom } from '../random.ts';
 import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { DeviceCore } from './canaries.ts';

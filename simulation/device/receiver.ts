@@ -1,14 +1,14 @@
 /** A phone's end of the waiting connection: the cores that take batches, with a simulated line and a storage that takes its time. */
 
-import type { BatchApplier } from '../../src/device/core/batch-changes.ts';
+import type { BatchApplier } from '../../src/sdk/device/core/batch-changes.ts';
 import {
   type BatchScheduleEvent,
   type BatchStoreWork,
   type DeviceCursor,
   type DocumentDeltaBatch,
   initialBatchSchedule,
-} from '../../src/device/core/batch-schedule.ts';
-import type { DeviceDocumentEntry } from '../../src/device/core/document-entry.ts';
+} from '../../src/sdk/device/core/batch-schedule.ts';
+import type { DeviceDocumentEntry } from '../../src/sdk/device/core/document-entry.ts';
 import type { SeededRandom } from '../random.ts';
 import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { DeviceCore } from './canaries.ts';

@@ -5,10 +5,10 @@
  * with a time without faults, in which all type at once and no phone may pull.
  */
 
-import { replicationStrategyNames } from '../../src/config/strategies.ts';
-import { deviceEntryLiveLeaves, hasUnsentRevisions } from '../../src/device/core/document-entry.ts';
-import { findRevisionGraphNode } from '../../src/document/graph/revision-graph.ts';
-import { liveLeafRevisionsOf, parseRevisionHistory } from '../../src/sync/core/synced-document.ts';
+import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
+import { findRevisionGraphNode } from '../../src/core/document/graph/revision-graph.ts';
+import { liveLeafRevisionsOf, parseRevisionHistory } from '../../src/core/sync/synced-document.ts';
+import { deviceEntryLiveLeaves, hasUnsentRevisions } from '../../src/sdk/device/core/document-entry.ts';
 import { findFailure } from '../failure.ts';
 import type { Violation } from '../history.ts';
 import type { SeededRandom } from '../random.ts';

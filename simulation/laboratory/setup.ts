@@ -1,6 +1,6 @@
 /** The cluster with which a run begins, and the actions that change it. */
 
-import type { FieldRules } from '../../src/document/merge/field-rules.ts';
+import type { FieldRules } from '../../src/core/document/merge/field-rules.ts';
 
 export interface LabSetup {
   readonly strategy: 'single-leader' | 'multi-leader' | 'leaderless';

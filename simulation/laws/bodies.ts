@@ -1,6 +1,6 @@
 /** The members of the oracles as the body of a revision, and back. */
 
-import { canonicalDocumentBodyOf } from '../../src/device/core/edits.ts';
+import { canonicalDocumentBodyOf } from '../../src/sdk/device/core/edits.ts';
 import type { FieldValues } from './oracles.ts';
 
 export function writeMembers(members: FieldValues): string {

@@ -1,15 +1,15 @@
 /** Planted bugs of the rules; see ../canaries.ts. Each replaces one function of production. */
 
-import { editAgeMsOf } from '../../src/device/core/edit-age.ts';
-import { decodeUtf8, encodeUtf8 } from '../../src/device/core/edits.ts';
-import { findCommonAncestorRevision } from '../../src/document/graph/ancestors.ts';
-import { parseHlcStampAuthor } from '../../src/document/hlc-stamp.ts';
+import { findCommonAncestorRevision } from '../../src/core/document/graph/ancestors.ts';
+import { parseHlcStampAuthor } from '../../src/core/document/hlc-stamp.ts';
 import {
   type ConflictResolution,
   createMergeRevision,
   type ResolvableLeaf,
-} from '../../src/document/merge/conflict-resolution.ts';
-import { type LeafMergeInput, mergeConflictingLeaves } from '../../src/document/merge/merge-leaves.ts';
+} from '../../src/core/document/merge/conflict-resolution.ts';
+import { type LeafMergeInput, mergeConflictingLeaves } from '../../src/core/document/merge/merge-leaves.ts';
+import { editAgeMsOf } from '../../src/sdk/device/core/edit-age.ts';
+import { decodeUtf8, encodeUtf8 } from '../../src/sdk/device/core/edits.ts';
 import { readMembers, writeMembers } from './bodies.ts';
 
 export const productionRules = {

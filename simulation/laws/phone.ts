@@ -1,17 +1,17 @@
-/** A device's replica of the one document, on the cores of src/device. The profile `devices` has its storage and its pace. */
+/** A device's replica of the one document, on the cores of src/sdk/device. The profile `devices` has its storage and its pace. */
 
-import { resolveDeviceConflict } from '../../src/device/core/conflict-resolution.ts';
+import type { RevisionId } from '../../src/core/document/graph/revision.ts';
+import { resolveDeviceConflict } from '../../src/sdk/device/core/conflict-resolution.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceWriteContext,
   deviceEntryLiveLeaves,
   hasUnsentRevisions,
-} from '../../src/device/core/document-entry.ts';
-import { applyDeviceEdit, parentRevisionsForEdit } from '../../src/device/core/edits.ts';
-import { createFieldMerger, type FieldMerger } from '../../src/device/core/field-merger.ts';
-import { applyPulledDocument } from '../../src/device/core/pulled-documents.ts';
-import { applyPushAcknowledgement, buildDocumentPushOffer } from '../../src/device/core/push-offers.ts';
-import type { RevisionId } from '../../src/document/graph/revision.ts';
+} from '../../src/sdk/device/core/document-entry.ts';
+import { applyDeviceEdit, parentRevisionsForEdit } from '../../src/sdk/device/core/edits.ts';
+import { createFieldMerger, type FieldMerger } from '../../src/sdk/device/core/field-merger.ts';
+import { applyPulledDocument } from '../../src/sdk/device/core/pulled-documents.ts';
+import { applyPushAcknowledgement, buildDocumentPushOffer } from '../../src/sdk/device/core/push-offers.ts';
 import { digest128 } from '../digest.ts';
 import type { SimulatedNetwork } from '../network.ts';
 import { readMembers, writeMembers } from './bodies.ts';

@@ -1,34 +1,34 @@
 /**
- * A node's replica of the one document, or that of PouchDB. It takes the steps of src/database/writing/apply-writes.ts and of
- * src/database/conflicts, and leaves every decision to the code of src/document.
+ * A node's replica of the one document, or that of PouchDB. It takes the steps of src/storage/database/writing/apply-writes.ts and of
+ * src/storage/database/conflicts, and leaves every decision to the code of src/core/document.
  */
 
-import type { ReplicationStrategyName } from '../../src/config/strategies.ts';
-import { decodeUtf8, encodeUtf8 } from '../../src/device/core/edits.ts';
-import type { DocumentPushOfferRevision } from '../../src/device/core/push-offers.ts';
-import { flagRevisionBodiesCompacted } from '../../src/document/graph/graph-trimming.ts';
-import type { RevisionId } from '../../src/document/graph/revision.ts';
-import { emptyRevisionGraph, isLeafRevision } from '../../src/document/graph/revision-graph.ts';
-import { derivedTombstoneIdOf, looksLikeDerivedTombstone } from '../../src/document/graph/tree-projection.ts';
+import type { ReplicationStrategyName } from '../../src/core/config/strategies.ts';
+import { flagRevisionBodiesCompacted } from '../../src/core/document/graph/graph-trimming.ts';
+import type { RevisionId } from '../../src/core/document/graph/revision.ts';
+import { emptyRevisionGraph, isLeafRevision } from '../../src/core/document/graph/revision-graph.ts';
+import { derivedTombstoneIdOf, looksLikeDerivedTombstone } from '../../src/core/document/graph/tree-projection.ts';
 import {
   encodeHlcStampAuthor,
   type HlcStampAuthor,
   hlcStampOfDeviceEdit,
   nextHlcTime,
-} from '../../src/document/hlc-stamp.ts';
-import type { ConflictResolution, ResolvableLeaf } from '../../src/document/merge/conflict-resolution.ts';
-import { FieldWriteIdAllocator } from '../../src/document/merge/edit-field-versions.ts';
-import { encodeFieldVersions } from '../../src/document/merge/field-versions.ts';
-import { mergeByLastWriteWins, resolveByLastWriteWins } from '../../src/document/merge/last-write-wins.ts';
+} from '../../src/core/document/hlc-stamp.ts';
+import type { ConflictResolution, ResolvableLeaf } from '../../src/core/document/merge/conflict-resolution.ts';
+import { FieldWriteIdAllocator } from '../../src/core/document/merge/edit-field-versions.ts';
+import { encodeFieldVersions } from '../../src/core/document/merge/field-versions.ts';
+import { mergeByLastWriteWins, resolveByLastWriteWins } from '../../src/core/document/merge/last-write-wins.ts';
 import {
   fieldVersionsAfterCompaction,
   fieldVersionsForLocalEdit,
-} from '../../src/document/merge/recorded-field-versions.ts';
+} from '../../src/core/document/merge/recorded-field-versions.ts';
 import {
   type DocumentHistoryReader,
   deriveFieldVersionsFromAncestors,
-} from '../../src/document/merge/traced-field-versions.ts';
-import { buildSyncedDocument, type SyncedDocument } from '../../src/sync/core/synced-document.ts';
+} from '../../src/core/document/merge/traced-field-versions.ts';
+import { buildSyncedDocument, type SyncedDocument } from '../../src/core/sync/synced-document.ts';
+import { decodeUtf8, encodeUtf8 } from '../../src/sdk/device/core/edits.ts';
+import type { DocumentPushOfferRevision } from '../../src/sdk/device/core/push-offers.ts';
 import { digest128 as digest } from '../digest.ts';
 import {
   changesSince,

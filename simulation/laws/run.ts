@@ -7,7 +7,7 @@
  *     leaderless      a write goes to all replicas at once, each settles as it takes it, and pairs of them compare themselves
  */
 
-import { type ReplicationStrategyName, replicationStrategyNames } from '../../src/config/strategies.ts';
+import { type ReplicationStrategyName, replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import { findFailure } from '../failure.ts';
 import type { Violation } from '../history.ts';
 import { badLink, calmLink, SimulatedNetwork } from '../network.ts';

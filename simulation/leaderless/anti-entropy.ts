@@ -11,9 +11,9 @@ import {
   requestedMerkleNodes,
   startAntiEntropyRound,
   stepAntiEntropyRound,
-} from '../../src/leaderless/core/anti-entropy.ts';
-import { canBootstrapFromOwner, ReplicaBootstrapState } from '../../src/leaderless/core/bootstrap.ts';
-import { computeTombstoneHorizon, selectExpiredTombstones } from '../../src/leaderless/core/tombstone-horizon.ts';
+} from '../../src/core/leaderless/anti-entropy.ts';
+import { canBootstrapFromOwner, ReplicaBootstrapState } from '../../src/core/leaderless/bootstrap.ts';
+import { computeTombstoneHorizon, selectExpiredTombstones } from '../../src/core/leaderless/tombstone-horizon.ts';
 import { digest128 } from '../digest.ts';
 import type { SimulatedDisk } from '../disk.ts';
 import type { PeerReply, PeerRequest } from './messages.ts';

@@ -2,7 +2,7 @@
  * Questions of a simulated node to its peers, and their answers. A reply may never come, so the caller sets its own time-out.
  */
 
-import type { Clock } from '../../src/runtime/ports.ts';
+import type { Clock } from '../../src/core/runtime/ports.ts';
 import type { PeerMessage, PeerReply, PeerRequest } from './messages.ts';
 
 export interface SimulatedPeerCallsOptions {

@@ -1,9 +1,9 @@
 /** Checks the promises of a leaderless database, from the observations of its clients and the facts of the oracle. */
 
-import type { RevisionId } from '../../src/document/graph/revision.ts';
-import { looksLikeDerivedTombstone } from '../../src/document/graph/tree-projection.ts';
-import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { doReadWriteQuorumsOverlap } from '../../src/leaderless/core/presets.ts';
+import type { RevisionId } from '../../src/core/document/graph/revision.ts';
+import { looksLikeDerivedTombstone } from '../../src/core/document/graph/tree-projection.ts';
+import type { LeaderlessSettings } from '../../src/core/leaderless/leaderless-settings.ts';
+import { doReadWriteQuorumsOverlap } from '../../src/core/leaderless/presets.ts';
 import type { Violation } from '../history.ts';
 import type { FinalReplica, LeaderlessRead, LeaderlessRecord, LeaderlessWrite } from './history.ts';
 import { isDestroyed } from './losses.ts';

@@ -1,7 +1,7 @@
 /** The nodes of a simulated leaderless database, its owners, and the network between them. */
 
-import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { computeReplicaPlacement, type ReplicaPlacement } from '../../src/leaderless/core/placement.ts';
+import type { LeaderlessSettings } from '../../src/core/leaderless/leaderless-settings.ts';
+import { computeReplicaPlacement, type ReplicaPlacement } from '../../src/core/leaderless/placement.ts';
 import { SimulatedClock } from '../clock.ts';
 import { digest128 } from '../digest.ts';
 import { SimulatedDisk } from '../disk.ts';

@@ -8,7 +8,7 @@
  * After a crash only the durable entries remain. A node with an empty disk does not know the database until it gets the log.
  */
 
-import type { StoreOperation } from '../../src/store/store.ts';
+import type { StoreOperation } from '../../src/storage/store/store.ts';
 import type { SimulatedDisk } from '../disk.ts';
 import {
   type GroupEntry,

@@ -4,11 +4,11 @@
  * The other nodes get it from the leader, one entry after the other, as far as messages reach them: group-view.ts.
  */
 
-import type { DatabaseReplicationConfig, LeaderlessOwnerNode } from '../../src/database/model.ts';
 import {
   applyReplicaOwnerReplacement,
   buildReplacementReplicaOwner,
-} from '../../src/log/catalog/replication-choice.ts';
+} from '../../src/replication/log/catalog/replication-choice.ts';
+import type { DatabaseReplicationConfig, LeaderlessOwnerNode } from '../../src/storage/database/model.ts';
 
 export type LeaderlessReplication = Extract<DatabaseReplicationConfig, { strategy: 'leaderless' }>;
 

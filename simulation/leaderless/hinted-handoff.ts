@@ -1,11 +1,11 @@
 /** The hints of a simulated replica: stored on its disk, counted by the core's book, and delivered to their owners. */
 
-import { failure } from '../../src/errors/errors.ts';
+import { failure } from '../../src/core/errors/errors.ts';
 import {
   defaultHintedHandoffLimits,
   HintDeliveryScheduler,
   isHintExpired,
-} from '../../src/leaderless/core/hint-scheduler.ts';
+} from '../../src/core/leaderless/hint-scheduler.ts';
 import type { CommitOutcome } from '../disk.ts';
 import type { ToldRevision } from './messages.ts';
 import type { LeaderlessProcess } from './process.ts';

@@ -1,7 +1,7 @@
 /** The observations of the clients in a leaderless run. Checkers judge them, together with the facts of the oracle. */
 
-import type { RevisionId } from '../../src/document/graph/revision.ts';
-import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
+import type { RevisionId } from '../../src/core/document/graph/revision.ts';
+import type { LeaderlessSettings } from '../../src/core/leaderless/leaderless-settings.ts';
 import type { ReadAnswer, WriteAnswer } from './messages.ts';
 
 export interface LeaderlessWrite {

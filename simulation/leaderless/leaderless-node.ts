@@ -1,23 +1,23 @@
 /**
  * A machine with a replica of a leaderless database: its disk and clock outlive the process on it. Around the cores of
- * src/leaderless/ it does the work of a node: it coordinates requests, answers peers, sends heartbeats, delivers hints and
+ * src/replication/leaderless/ it does the work of a node: it coordinates requests, answers peers, sends heartbeats, delivers hints and
  * compares replicas.
  */
 
-import { type RevisionId, revisionDigestOf } from '../../src/document/graph/revision.ts';
-import type { RevisionGraph } from '../../src/document/graph/revision-graph.ts';
-import { findRevisionGraphNode } from '../../src/document/graph/revision-graph.ts';
-import { revisionPathOf } from '../../src/document/graph/revision-path.ts';
-import { mergeByLastWriteWins } from '../../src/document/merge/last-write-wins.ts';
-import { mergeConflictingLeaves } from '../../src/document/merge/merge-leaves.ts';
-import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { hashDocumentId } from '../../src/leaderless/core/merkle-buckets.ts';
-import { findOwnerReplacementBlocker } from '../../src/leaderless/core/owner-replacement.ts';
-import { PeerLivenessMonitor } from '../../src/leaderless/owners/liveness-monitor.ts';
-import { LeaderlessReplicaSetRegistry } from '../../src/leaderless/owners/replica-sets.ts';
-import type { Clock } from '../../src/runtime/ports.ts';
-import type { ReplicaOwnerReplacement } from '../../src/services/node-services.ts';
-import type { StoreEntry } from '../../src/store/store.ts';
+import { type RevisionId, revisionDigestOf } from '../../src/core/document/graph/revision.ts';
+import type { RevisionGraph } from '../../src/core/document/graph/revision-graph.ts';
+import { findRevisionGraphNode } from '../../src/core/document/graph/revision-graph.ts';
+import { revisionPathOf } from '../../src/core/document/graph/revision-path.ts';
+import { mergeByLastWriteWins } from '../../src/core/document/merge/last-write-wins.ts';
+import { mergeConflictingLeaves } from '../../src/core/document/merge/merge-leaves.ts';
+import type { LeaderlessSettings } from '../../src/core/leaderless/leaderless-settings.ts';
+import { hashDocumentId } from '../../src/core/leaderless/merkle-buckets.ts';
+import { findOwnerReplacementBlocker } from '../../src/core/leaderless/owner-replacement.ts';
+import type { Clock } from '../../src/core/runtime/ports.ts';
+import { PeerLivenessMonitor } from '../../src/replication/leaderless/owners/liveness-monitor.ts';
+import { LeaderlessReplicaSetRegistry } from '../../src/replication/leaderless/owners/replica-sets.ts';
+import type { ReplicaOwnerReplacement } from '../../src/replication/services/node-services.ts';
+import type { StoreEntry } from '../../src/storage/store/store.ts';
 import type { SimulatedClock } from '../clock.ts';
 import { digest128 } from '../digest.ts';
 import type { SimulatedDisk } from '../disk.ts';

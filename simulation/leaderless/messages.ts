@@ -1,13 +1,13 @@
 /** The messages between simulated replicas of a leaderless database, and the requests of clients. */
 
-import type { RevisionId } from '../../src/document/graph/revision.ts';
-import type { HlcStamp } from '../../src/document/hlc-stamp.ts';
-import type { MerkleTreeRequest, MerkleTreeResponse } from '../../src/leaderless/core/anti-entropy.ts';
-import type { DocumentRevisionIds } from '../../src/leaderless/core/bucket-entries.ts';
-import type { DeletedDocumentGrave } from '../../src/leaderless/core/graves.ts';
-import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import type { RevisionWithPath } from '../../src/leaderless/core/replica-leaves.ts';
-import type { ReplicaDocumentLeaves } from '../../src/leaderless/messages/revision-codec.ts';
+import type { RevisionId } from '../../src/core/document/graph/revision.ts';
+import type { HlcStamp } from '../../src/core/document/hlc-stamp.ts';
+import type { MerkleTreeRequest, MerkleTreeResponse } from '../../src/core/leaderless/anti-entropy.ts';
+import type { DocumentRevisionIds } from '../../src/core/leaderless/bucket-entries.ts';
+import type { DeletedDocumentGrave } from '../../src/core/leaderless/graves.ts';
+import type { LeaderlessSettings } from '../../src/core/leaderless/leaderless-settings.ts';
+import type { RevisionWithPath } from '../../src/core/leaderless/replica-leaves.ts';
+import type { ReplicaDocumentLeaves } from '../../src/replication/leaderless/messages/revision-codec.ts';
 import type { GroupEntry } from './group.ts';
 
 /** A revision as replicas send it. Its body is a unique number, which identifies its write. */

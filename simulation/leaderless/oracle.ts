@@ -1,7 +1,7 @@
 /** Facts that the world knows and no replica does: all revisions with their ancestors, and all lost disks. */
 
-import type { LeaderlessOwnerNode } from '../../src/database/model.ts';
-import { formatRevisionId, type RevisionId } from '../../src/document/graph/revision.ts';
+import { formatRevisionId, type RevisionId } from '../../src/core/document/graph/revision.ts';
+import type { LeaderlessOwnerNode } from '../../src/storage/database/model.ts';
 import type { SimulatedWorld } from '../world.ts';
 import type { ToldRevision } from './messages.ts';
 

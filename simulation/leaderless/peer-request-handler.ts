@@ -3,8 +3,8 @@
  * production.
  */
 
-import { buildMerkleTreeResponse, requestedMerkleNodes } from '../../src/leaderless/core/anti-entropy.ts';
-import type { ReplicaDocumentLeaves } from '../../src/leaderless/messages/revision-codec.ts';
+import { buildMerkleTreeResponse, requestedMerkleNodes } from '../../src/core/leaderless/anti-entropy.ts';
+import type { ReplicaDocumentLeaves } from '../../src/replication/leaderless/messages/revision-codec.ts';
 import { digest128 } from '../digest.ts';
 import type { SimulatedHintedHandoff } from './hinted-handoff.ts';
 import type { PeerReply, PeerRequest, ToldRevision } from './messages.ts';

@@ -1,13 +1,13 @@
 /** The data that the parts of one life of a simulated replica share. */
 
-import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import type { PeerLivenessMonitor } from '../../src/leaderless/owners/liveness-monitor.ts';
+import type { LeaderlessSettings } from '../../src/core/leaderless/leaderless-settings.ts';
+import type { Clock } from '../../src/core/runtime/ports.ts';
+import type { PeerLivenessMonitor } from '../../src/replication/leaderless/owners/liveness-monitor.ts';
 import type {
   LeaderlessDatabaseHandle,
   LeaderlessReplicaSet,
   LeaderlessReplicaSetRegistry,
-} from '../../src/leaderless/owners/replica-sets.ts';
-import type { Clock } from '../../src/runtime/ports.ts';
+} from '../../src/replication/leaderless/owners/replica-sets.ts';
 import type { SimulatedDisk } from '../disk.ts';
 import type { SeededRandom } from '../random.ts';
 import type { SimulatedPeerCalls } from './calls.ts';

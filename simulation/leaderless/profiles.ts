@@ -1,6 +1,6 @@
 /** The faults that a run of a leaderless database may meet, and the ways of repair that it has. */
 
-import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
+import type { LeaderlessSettings } from '../../src/core/leaderless/leaderless-settings.ts';
 
 const faultKinds = [
   'crash',

@@ -1,11 +1,11 @@
-/** Coordinates reads of a simulated replica, as src/leaderless/leaderless-strategy.ts and quorum-reads.ts do in production. */
+/** Coordinates reads of a simulated replica, as src/replication/leaderless/leaderless-strategy.ts and quorum-reads.ts do in production. */
 
 import {
   canReadFromLocalReplica,
   type QuorumReadDecision,
   type QuorumReadPorts,
   QuorumReadRound,
-} from '../../src/leaderless/quorums/read-round.ts';
+} from '../../src/replication/leaderless/quorums/read-round.ts';
 import type { ReadAnswer, ReadRequest, ToldRevision } from './messages.ts';
 import type { PeerRequestHandler } from './peer-request-handler.ts';
 import { type LeaderlessProcess, replicaSetOf, type SimulatedDatabase } from './process.ts';

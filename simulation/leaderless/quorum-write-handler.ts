@@ -1,17 +1,17 @@
-/** Coordinates writes of a simulated replica, like src/leaderless/quorums/quorum-writes.ts and the database's turn in production. */
+/** Coordinates writes of a simulated replica, like src/replication/leaderless/quorums/quorum-writes.ts and the database's turn in production. */
 
 import {
   deriveRevisionId,
   generationOf,
   type RevisionId,
   revisionDigestOf,
-} from '../../src/document/graph/revision.ts';
-import { findRevisionGraphNode, isLeafRevision, winningLeafOf } from '../../src/document/graph/revision-graph.ts';
-import { revisionPathOf } from '../../src/document/graph/revision-path.ts';
-import { looksLikeDerivedTombstone } from '../../src/document/graph/tree-projection.ts';
-import { type HlcTime, nextHlcTime } from '../../src/document/hlc-stamp.ts';
-import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { type QuorumWritePorts, QuorumWriteRound } from '../../src/leaderless/quorums/write-round.ts';
+} from '../../src/core/document/graph/revision.ts';
+import { findRevisionGraphNode, isLeafRevision, winningLeafOf } from '../../src/core/document/graph/revision-graph.ts';
+import { revisionPathOf } from '../../src/core/document/graph/revision-path.ts';
+import { looksLikeDerivedTombstone } from '../../src/core/document/graph/tree-projection.ts';
+import { type HlcTime, nextHlcTime } from '../../src/core/document/hlc-stamp.ts';
+import type { LeaderlessSettings } from '../../src/core/leaderless/leaderless-settings.ts';
+import { type QuorumWritePorts, QuorumWriteRound } from '../../src/replication/leaderless/quorums/write-round.ts';
 import { digest128 } from '../digest.ts';
 import type { SimulatedHintedHandoff } from './hinted-handoff.ts';
 import type { ToldRevision, WriteAnswer, WriteRequest } from './messages.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
+import type { LeaderlessSettings } from '../../src/core/leaderless/leaderless-settings.ts';
 import { microsecondsOf, SimulatedWorld } from '../world.ts';
 import { noLeaderlessCanary } from './canaries.ts';
 import { LeaderlessCluster } from './cluster.ts';

@@ -4,7 +4,7 @@
  * replicated revisions are joined unchanged, and graves judge revisions that arrive for dead documents.
  */
 
-import { compareRevisions, type RevisionId } from '../../src/document/graph/revision.ts';
+import { compareRevisions, type RevisionId } from '../../src/core/document/graph/revision.ts';
 import {
   addRevision,
   buildRevisionGraph,
@@ -12,16 +12,16 @@ import {
   findRevisionGraphNode,
   type RevisionGraph,
   type RevisionGraphNode,
-} from '../../src/document/graph/revision-graph.ts';
+} from '../../src/core/document/graph/revision-graph.ts';
 import {
   addRevisionPath,
   derivedTombstonePathOf,
   revisionPathOf,
   revisionsMissingFromGraph,
-} from '../../src/document/graph/revision-path.ts';
-import { looksLikeDerivedTombstone, revisionTreeLeavesOf } from '../../src/document/graph/tree-projection.ts';
-import { earliestHlcTime } from '../../src/document/hlc-stamp.ts';
-import type { DocumentRevisionIds, MerkleBucketEntry } from '../../src/leaderless/core/bucket-entries.ts';
+} from '../../src/core/document/graph/revision-path.ts';
+import { looksLikeDerivedTombstone, revisionTreeLeavesOf } from '../../src/core/document/graph/tree-projection.ts';
+import { earliestHlcTime } from '../../src/core/document/hlc-stamp.ts';
+import type { DocumentRevisionIds, MerkleBucketEntry } from '../../src/core/leaderless/bucket-entries.ts';
 import {
   createDocumentGrave,
   type DeletedDocumentGrave,
@@ -29,7 +29,7 @@ import {
   mergeGraveGraphs,
   reconcileWithRemoteGrave,
   trimGraphForGrave,
-} from '../../src/leaderless/core/graves.ts';
+} from '../../src/core/leaderless/graves.ts';
 import {
   documentMerkleHash,
   hashDocumentId,
@@ -37,9 +37,9 @@ import {
   MerkleSumArray,
   merkleBucketOf,
   merkleTreeFanOut,
-} from '../../src/leaderless/core/merkle-buckets.ts';
-import type { TombstoneFeedEntry } from '../../src/leaderless/core/tombstone-horizon.ts';
-import type { StoreOperation } from '../../src/store/store.ts';
+} from '../../src/core/leaderless/merkle-buckets.ts';
+import type { TombstoneFeedEntry } from '../../src/core/leaderless/tombstone-horizon.ts';
+import type { StoreOperation } from '../../src/storage/store/store.ts';
 import { digest128 } from '../digest.ts';
 import type { CommitOutcome, SimulatedDisk } from '../disk.ts';
 import type { LeaderlessCanary } from './canaries.ts';

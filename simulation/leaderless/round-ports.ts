@@ -1,14 +1,17 @@
 /**
- * Connects the production code of reads and writes to the simulated node, as src/leaderless/quorums/round-ports.ts does on a real one.
+ * Connects the production code of reads and writes to the simulated node, as src/replication/leaderless/quorums/round-ports.ts does on a real one.
  */
 
-import { createDocumentGrave, revisionGraphFromTombstones } from '../../src/leaderless/core/graves.ts';
-import { hashDocumentId } from '../../src/leaderless/core/merkle-buckets.ts';
-import type { BatchedPeerReply } from '../../src/leaderless/messages/peer-call-batcher.ts';
-import type { ReplicaDocumentResponse } from '../../src/leaderless/messages/revision-codec.ts';
-import type { RevisionDeliveryOutcome, SendRevisionsToReplica } from '../../src/leaderless/messages/revision-sender.ts';
-import type { QuorumReadPorts } from '../../src/leaderless/quorums/read-round.ts';
-import type { QuorumWritePorts } from '../../src/leaderless/quorums/write-round.ts';
+import { createDocumentGrave, revisionGraphFromTombstones } from '../../src/core/leaderless/graves.ts';
+import { hashDocumentId } from '../../src/core/leaderless/merkle-buckets.ts';
+import type { BatchedPeerReply } from '../../src/replication/leaderless/messages/peer-call-batcher.ts';
+import type { ReplicaDocumentResponse } from '../../src/replication/leaderless/messages/revision-codec.ts';
+import type {
+  RevisionDeliveryOutcome,
+  SendRevisionsToReplica,
+} from '../../src/replication/leaderless/messages/revision-sender.ts';
+import type { QuorumReadPorts } from '../../src/replication/leaderless/quorums/read-round.ts';
+import type { QuorumWritePorts } from '../../src/replication/leaderless/quorums/write-round.ts';
 import { digest128 } from '../digest.ts';
 import type { SimulatedHintedHandoff } from './hinted-handoff.ts';
 import type { PeerReply, PeerRequest, ToldRevision } from './messages.ts';

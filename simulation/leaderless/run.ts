@@ -3,7 +3,7 @@
  * clients stop, and the ways of repair that the run has must make the replicas equal again.
  */
 
-import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
+import type { LeaderlessSettings } from '../../src/core/leaderless/leaderless-settings.ts';
 import { findFailure } from '../failure.ts';
 import type { Violation } from '../history.ts';
 import type { RunSummary } from '../run.ts';

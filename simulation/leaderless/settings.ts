@@ -1,17 +1,17 @@
 /** Settings of leaderless databases and of their failure detector, for the simulator, the benchmark and tests. */
 
-import { failure } from '../../src/errors/errors.ts';
-import type { FailureDetectorOptions } from '../../src/leaderless/core/failure-detector.ts';
-import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
+import { failure } from '../../src/core/errors/errors.ts';
+import type { FailureDetectorOptions } from '../../src/core/leaderless/failure-detector.ts';
+import type { LeaderlessSettings } from '../../src/core/leaderless/leaderless-settings.ts';
 import {
   checkLeaderlessSettings,
   defaultLeaderlessTimeouts,
   defaultReplicationFactor,
   leaderlessPresets,
-} from '../../src/leaderless/core/presets.ts';
-import { majoritySizeOf } from '../../src/replication/quorum.ts';
+} from '../../src/core/leaderless/presets.ts';
+import { majoritySizeOf } from '../../src/core/replication/quorum.ts';
 
-/** A real node has its own, in src/leaderless/open-leaderless.ts. */
+/** A real node has its own, in src/replication/leaderless/open-leaderless.ts. */
 export const failureDetectorDefaults: FailureDetectorOptions = {
   heartbeatMs: 1_000,
   intervalMsMax: 10_000,

@@ -7,23 +7,23 @@
  * own first. There are no faults and no repairs, so the result shows the effect of the counts alone.
  */
 
-import type { RevisionId } from '../../src/document/graph/revision.ts';
-import { hashLeafRevisions } from '../../src/leaderless/core/merkle-buckets.ts';
-import { runWithoutPausing } from '../../src/leaderless/core/pausable-work.ts';
+import type { RevisionId } from '../../src/core/document/graph/revision.ts';
+import { hashLeafRevisions } from '../../src/core/leaderless/merkle-buckets.ts';
+import { runWithoutPausing } from '../../src/core/leaderless/pausable-work.ts';
 import {
   addQuorumReadReply,
   decideQuorumRead,
   type QuorumReadState,
   type QuorumReadStep,
   startQuorumRead,
-} from '../../src/leaderless/core/read-coordinator.ts';
-import type { RevisionWithPath } from '../../src/leaderless/core/replica-leaves.ts';
+} from '../../src/core/leaderless/read-coordinator.ts';
+import type { RevisionWithPath } from '../../src/core/leaderless/replica-leaves.ts';
 import {
   addQuorumWriteReply,
   decideQuorumWrite,
   type QuorumWriteState,
   startQuorumWrite,
-} from '../../src/leaderless/core/write-coordinator.ts';
+} from '../../src/core/leaderless/write-coordinator.ts';
 import { digest128 } from '../digest.ts';
 import type { SeededRandom } from '../random.ts';
 import { microsecondsOf, SimulatedWorld } from '../world.ts';

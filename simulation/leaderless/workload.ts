@@ -9,8 +9,8 @@ import {
   generationOf,
   type RevisionId,
   revisionDigestOf,
-} from '../../src/document/graph/revision.ts';
-import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
+} from '../../src/core/document/graph/revision.ts';
+import type { LeaderlessSettings } from '../../src/core/leaderless/leaderless-settings.ts';
 import { digest128 } from '../digest.ts';
 import type { SeededRandom } from '../random.ts';
 import { microsecondsOf, type SimulatedWorld } from '../world.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { RevisionId } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/core/document/graph/revision.ts';
 import { checkBounds, checkEquality, checkMajorities, checkSequences, checkWrites } from './checkers.ts';
 import { applyCommand, emptyContent, type SimulatedReplicaContent, type ToldRevision } from './content.ts';
 import type { RegionsRecord } from './history.ts';

@@ -1,7 +1,7 @@
 /** Checks what multi-leader databases promise with regions, from the writes of clients and the contents of all nodes. */
 
-import { findRevisionGraphNode } from '../../src/document/graph/revision-graph.ts';
-import { looksLikeDerivedTombstone } from '../../src/document/graph/tree-projection.ts';
+import { findRevisionGraphNode } from '../../src/core/document/graph/revision-graph.ts';
+import { looksLikeDerivedTombstone } from '../../src/core/document/graph/tree-projection.ts';
 import type { Violation } from '../history.ts';
 import type { SimulatedReplicaContent } from './content.ts';
 import type { RegionsRecord } from './history.ts';

@@ -1,16 +1,16 @@
-/** Settles conflicts by a rule, with the steps of src/database/conflicts/background-resolver.ts: it gives the revisions that end a conflict. */
+/** Settles conflicts by a rule, with the steps of src/storage/database/conflicts/background-resolver.ts: it gives the revisions that end a conflict. */
 
-import type { RevisionId } from '../../src/document/graph/revision.ts';
-import { addRevision, findRevisionGraphNode, isInConflict } from '../../src/document/graph/revision-graph.ts';
-import { derivedTombstoneIdOf } from '../../src/document/graph/tree-projection.ts';
-import type { ConflictResolverName, ResolvableLeaf } from '../../src/document/merge/conflict-resolution.ts';
-import type { FieldWriteIdAllocator } from '../../src/document/merge/edit-field-versions.ts';
-import type { FieldRules } from '../../src/document/merge/field-rules.ts';
-import { resolveByLastWriteWins } from '../../src/document/merge/last-write-wins.ts';
-import { mergeConflictingLeaves } from '../../src/document/merge/merge-leaves.ts';
-import { fieldVersionsForLocalEdit } from '../../src/document/merge/recorded-field-versions.ts';
-import type { DocumentHistoryReader } from '../../src/document/merge/traced-field-versions.ts';
-import { mergeRuleOfResolver } from '../../src/document/text/text-merge-rule.ts';
+import type { RevisionId } from '../../src/core/document/graph/revision.ts';
+import { addRevision, findRevisionGraphNode, isInConflict } from '../../src/core/document/graph/revision-graph.ts';
+import { derivedTombstoneIdOf } from '../../src/core/document/graph/tree-projection.ts';
+import type { ConflictResolverName, ResolvableLeaf } from '../../src/core/document/merge/conflict-resolution.ts';
+import type { FieldWriteIdAllocator } from '../../src/core/document/merge/edit-field-versions.ts';
+import type { FieldRules } from '../../src/core/document/merge/field-rules.ts';
+import { resolveByLastWriteWins } from '../../src/core/document/merge/last-write-wins.ts';
+import { mergeConflictingLeaves } from '../../src/core/document/merge/merge-leaves.ts';
+import { fieldVersionsForLocalEdit } from '../../src/core/document/merge/recorded-field-versions.ts';
+import type { DocumentHistoryReader } from '../../src/core/document/merge/traced-field-versions.ts';
+import { mergeRuleOfResolver } from '../../src/core/document/text/text-merge-rule.ts';
 import { digest128 } from '../digest.ts';
 import type { RegionsCanary } from './canaries.ts';
 import { type HeldDocument, join, madeRevision, type SimulatedReplicaContent, type ToldRevision } from './content.ts';

@@ -1,14 +1,14 @@
 /**
  * The content of one replica: documents with their revision graphs, and the checkpoints of replications. It stands for the
- * database of production, and joins, reads and settles revisions by the same code of src/document.
+ * database of production, and joins, reads and settles revisions by the same code of src/core/document.
  *
  * Contents are immutable. A command adds to one and gives the next:
  *
  *     content 7 ── { calendar 3-b… } ──► content 8       every node of a region that has applied the command has content 8
  */
 
-import type { RevisionPath } from '../../src/document/document.ts';
-import { deriveRevisionId, type RevisionId } from '../../src/document/graph/revision.ts';
+import type { RevisionPath } from '../../src/core/document/document.ts';
+import { deriveRevisionId, type RevisionId } from '../../src/core/document/graph/revision.ts';
 import {
   addRevision,
   emptyRevisionGraph,
@@ -16,7 +16,7 @@ import {
   isLeafRevision,
   type RevisionGraph,
   winningLeafOf,
-} from '../../src/document/graph/revision-graph.ts';
+} from '../../src/core/document/graph/revision-graph.ts';
 import {
   addRevisionPath,
   derivedTombstonePathOf,
@@ -24,18 +24,18 @@ import {
   revisionPathOf,
   revisionsMissingFromGraph,
   tombstonesMissingAncestry,
-} from '../../src/document/graph/revision-path.ts';
-import { looksLikeDerivedTombstone, revisionTreeLeavesOf } from '../../src/document/graph/tree-projection.ts';
+} from '../../src/core/document/graph/revision-path.ts';
+import { looksLikeDerivedTombstone, revisionTreeLeavesOf } from '../../src/core/document/graph/tree-projection.ts';
 import {
   earliestHlcTime,
   type HlcStamp,
   type HlcTime,
   laterHlcTime,
   mergeHlcStamps,
-} from '../../src/document/hlc-stamp.ts';
-import { revisionDigestUnderRules } from '../../src/document/merge/field-rule-flags.ts';
-import type { FieldRules } from '../../src/document/merge/field-rules.ts';
-import type { ReplicationCheckpoint } from '../../src/replicator/core/checkpoint.ts';
+} from '../../src/core/document/hlc-stamp.ts';
+import { revisionDigestUnderRules } from '../../src/core/document/merge/field-rule-flags.ts';
+import type { FieldRules } from '../../src/core/document/merge/field-rules.ts';
+import type { ReplicationCheckpoint } from '../../src/replication/replicator/core/checkpoint.ts';
 import { digest128 } from '../digest.ts';
 
 /** A revision as replicas tell it to each other. */

@@ -1,6 +1,6 @@
-/** Nodes find the group of their region, by the decisions of src/multi-leader/core/region-formation.ts. */
+/** Nodes find the group of their region, by the decisions of src/replication/multi-leader/core/region-formation.ts. */
 
-import { decideRegionFormation, type RegionStatus } from '../../src/multi-leader/core/region-formation.ts';
+import { decideRegionFormation, type RegionStatus } from '../../src/replication/multi-leader/core/region-formation.ts';
 import type { SeededRandom } from '../random.ts';
 import type { RegionsCanary } from './canaries.ts';
 

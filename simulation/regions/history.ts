@@ -1,6 +1,6 @@
 /** The writes of a run's clients, with facts about them that only the world knows. */
 
-import type { RevisionId } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/core/document/graph/revision.ts';
 
 export interface RegionsRecord {
   /** The region that acknowledged the write, or the phone that made it. */

@@ -1,6 +1,6 @@
-/** The options of all replications here: as in src/replicator/scheduler.ts, with small batches and short pauses. */
+/** The options of all replications here: as in src/replication/replicator/scheduler.ts, with small batches and short pauses. */
 
-import type { ReplicationJobCoreOptions } from '../../src/replicator/core/replicator-model.ts';
+import type { ReplicationJobCoreOptions } from '../../src/replication/replicator/core/replicator-model.ts';
 
 export const replicatorOptions: ReplicationJobCoreOptions = {
   continuous: true,

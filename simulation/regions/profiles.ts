@@ -1,6 +1,6 @@
 /** The faults that a run with several regions may meet, inside of regions and between them. */
 
-import type { ReplicationTopology } from '../../src/config/config.ts';
+import type { ReplicationTopology } from '../../src/core/config/config.ts';
 import type { FaultProfile } from '../profiles.ts';
 import type { ResolverSetting } from './conflict-resolution.ts';
 

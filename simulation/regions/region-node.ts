@@ -7,11 +7,11 @@
  * The log is that of ../replica.ts, with one document for the whole content. Its value is the number of the last command.
  */
 
-import { type HlcStamp, nextHlcTime } from '../../src/document/hlc-stamp.ts';
-import { FieldWriteIdAllocator } from '../../src/document/merge/edit-field-versions.ts';
-import { nodeNameOfNodeId } from '../../src/log/group/node-id.ts';
-import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
-import type { NodeId } from '../../src/replication/replication-core.ts';
+import { type HlcStamp, nextHlcTime } from '../../src/core/document/hlc-stamp.ts';
+import { FieldWriteIdAllocator } from '../../src/core/document/merge/edit-field-versions.ts';
+import type { NodeId } from '../../src/core/replication/replication-core.ts';
+import { nodeNameOfNodeId } from '../../src/replication/log/group/node-id.ts';
+import type { AckPolicyWithTimeout } from '../../src/replication/log/group/raft/ack-policy.ts';
 import { absent } from '../history.ts';
 import type { NodeProcess, SimulatedNode } from '../simulated-node.ts';
 import {

@@ -3,8 +3,8 @@
  * them.
  */
 
-import type { ReplicationTopology } from '../../src/config/config.ts';
-import { type PeerRegionConnectivity, SourceRegionChooser } from '../../src/multi-leader/core/topology.ts';
+import type { ReplicationTopology } from '../../src/core/config/config.ts';
+import { type PeerRegionConnectivity, SourceRegionChooser } from '../../src/replication/multi-leader/core/topology.ts';
 import { noCanary } from '../canaries.ts';
 import { SimulatedCluster } from '../cluster.ts';
 import type { Violation } from '../history.ts';

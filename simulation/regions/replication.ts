@@ -1,14 +1,14 @@
-/** Drives a replication between two ends, as src/replicator/replication-job.ts does: the core of production decides each step. */
+/** Drives a replication between two ends, as src/replication/replicator/replication-job.ts does: the core of production decides each step. */
 
-import type { ReplicationCheckpoint } from '../../src/replicator/core/checkpoint.ts';
-import { createReplicationJobCoreState, stepReplicationJob } from '../../src/replicator/core/replicator.ts';
+import type { Clock } from '../../src/core/runtime/ports.ts';
+import type { ReplicationCheckpoint } from '../../src/replication/replicator/core/checkpoint.ts';
+import { createReplicationJobCoreState, stepReplicationJob } from '../../src/replication/replicator/core/replicator.ts';
 import type {
   ReplicationJobCoreEvent,
   ReplicationJobCoreOptions,
   ReplicationJobCoreState,
   ReplicationJobEffect,
-} from '../../src/replicator/core/replicator-model.ts';
-import type { Clock } from '../../src/runtime/ports.ts';
+} from '../../src/replication/replicator/core/replicator-model.ts';
 import type { SeededRandom } from '../random.ts';
 import type { RegionsCanary } from './canaries.ts';
 import type { NamedRevisions, ReplicationEndpointNames, ToldRevision } from './content.ts';

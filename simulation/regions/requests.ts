@@ -1,6 +1,6 @@
 /** The questions to a replica, of clients and of replications, and its answers. */
 
-import type { RevisionId } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/core/document/graph/revision.ts';
 import {
   changesSince,
   missingOf,

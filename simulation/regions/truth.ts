@@ -1,7 +1,7 @@
 /** Facts that show a broken promise at once, although no client may notice it: of checkpoints, and of settled conflicts. */
 
-import { emptyRevisionGraph } from '../../src/document/graph/revision-graph.ts';
-import { revisionsMissingFromGraph } from '../../src/document/graph/revision-path.ts';
+import { emptyRevisionGraph } from '../../src/core/document/graph/revision-graph.ts';
+import { revisionsMissingFromGraph } from '../../src/core/document/graph/revision-path.ts';
 import { digest128 } from '../digest.ts';
 import type { Violation } from '../history.ts';
 import { nameOfLink, type SavedCheckpoint, type SimulatedReplicaContent, type ToldRevision } from './content.ts';

@@ -3,7 +3,7 @@
  * Sometimes it settles a conflict by itself. A phone edits its own replica, and copies now and then.
  */
 
-import type { RevisionId } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/core/document/graph/revision.ts';
 import type { SeededRandom } from '../random.ts';
 import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { SimulatedEdit, ToldRevision } from './content.ts';

@@ -1,13 +1,13 @@
 /** Drives the production core of one attempt to remove a node, on the node that the operator has asked. */
 
-import type { PeerCopyProgressReply } from '../../src/replication/feed-progress.ts';
+import type { PeerCopyProgressReply } from '../../src/core/replication/feed-progress.ts';
 import {
   type NodeRemovalDecision,
   type NodeRemovalEffect,
   type NodeRemovalEffectResults,
   type NodeRemovalSteps,
   removeNodeSafely,
-} from '../../src/replication/node-removal.ts';
+} from '../../src/core/replication/node-removal.ts';
 import { database, type RemovalNode, type RemovalRunContext } from './node.ts';
 
 export interface RemovalAttemptOptions {

@@ -1,7 +1,7 @@
 /** A node with one multi-leader database. It takes writes through the production gate, copies the other members, and answers them. */
 
-import type { DatabaseFeedProgress, FeedProgressOrLeaveRequest } from '../../src/replication/feed-progress.ts';
-import { LeavingNodeWriteGate } from '../../src/replication/node-removal.ts';
+import type { DatabaseFeedProgress, FeedProgressOrLeaveRequest } from '../../src/core/replication/feed-progress.ts';
+import { LeavingNodeWriteGate } from '../../src/core/replication/node-removal.ts';
 import type { SimulatedNetwork } from '../network.ts';
 import type { SeededRandom } from '../random.ts';
 import { microsecondsOf, type SimulatedWorld } from '../world.ts';

@@ -4,7 +4,7 @@
  * removable while clients go on writing.
  */
 
-import { leavingNodeWriteBlockMs, type NodeRemovalEffectResults } from '../../src/replication/node-removal.ts';
+import { leavingNodeWriteBlockMs, type NodeRemovalEffectResults } from '../../src/core/replication/node-removal.ts';
 import { findFailure } from '../failure.ts';
 import type { Violation } from '../history.ts';
 import { badLink, calmLink, SimulatedNetwork } from '../network.ts';

@@ -1,6 +1,9 @@
 /** Watches the streams of a run from outside, and collects the promises that they break. */
 
-import type { MultiLeaderStreamCheckpoint, SourceFeedCursor } from '../../src/multi-leader/core/stream-model.ts';
+import type {
+  MultiLeaderStreamCheckpoint,
+  SourceFeedCursor,
+} from '../../src/replication/multi-leader/core/stream-model.ts';
 import type { Violation } from '../history.ts';
 import type { SimulatedWorld } from '../world.ts';
 import type { StreamReplica, StreamRevisions } from './replica.ts';

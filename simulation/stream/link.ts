@@ -1,9 +1,12 @@
 /** Drives the production reader of a stream over the simulated network and disk. */
 
-import { noMissingStreamDocuments } from '../../src/multi-leader/core/database-copy-state.ts';
-import type { MultiLeaderStreamEffect, MultiLeaderStreamEvent } from '../../src/multi-leader/core/stream-model.ts';
-import { MultiLeaderStreamReader } from '../../src/multi-leader/core/stream-reader.ts';
-import { updateMissingDocuments } from '../../src/replicator/core/missing-documents.ts';
+import { noMissingStreamDocuments } from '../../src/replication/multi-leader/core/database-copy-state.ts';
+import type {
+  MultiLeaderStreamEffect,
+  MultiLeaderStreamEvent,
+} from '../../src/replication/multi-leader/core/stream-model.ts';
+import { MultiLeaderStreamReader } from '../../src/replication/multi-leader/core/stream-reader.ts';
+import { updateMissingDocuments } from '../../src/replication/replicator/core/missing-documents.ts';
 import { microsecondsOf } from '../world.ts';
 import { newsWaitMs, type StreamRegion, type StreamRunContext } from './region.ts';
 import type { StreamReplica, StreamRevisions } from './replica.ts';

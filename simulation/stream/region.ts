@@ -3,14 +3,14 @@
  * learns of created and deleted databases at its own pace.
  */
 
-import { ChangedDatabaseList } from '../../src/multi-leader/core/changed-database-list.ts';
+import { ChangedDatabaseList } from '../../src/replication/multi-leader/core/changed-database-list.ts';
 import type {
   ChangeBatchRequest,
   ChangeFeedBatch,
   FeedUpdatesRequest,
   FeedUpdatesResponse,
   MultiLeaderStreamPacing,
-} from '../../src/multi-leader/core/stream-model.ts';
+} from '../../src/replication/multi-leader/core/stream-model.ts';
 import type { SimulatedNetwork } from '../network.ts';
 import type { SeededRandom } from '../random.ts';
 import { microsecondsOf, type SimulatedWorld } from '../world.ts';

@@ -1,11 +1,11 @@
 /** The regions of a run with their links, and everything that clients and faults can do to them. */
 
-import type { ReplicationTopology } from '../../src/config/config.ts';
+import type { ReplicationTopology } from '../../src/core/config/config.ts';
 import {
   defaultMultiLeaderStreamPacing,
   type MultiLeaderStreamPacing,
-} from '../../src/multi-leader/core/stream-model.ts';
-import { SourceRegionChooser } from '../../src/multi-leader/core/topology.ts';
+} from '../../src/replication/multi-leader/core/stream-model.ts';
+import { SourceRegionChooser } from '../../src/replication/multi-leader/core/topology.ts';
 import { badLink, calmLink, SimulatedNetwork } from '../network.ts';
 import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { StreamBug } from './canaries.ts';

@@ -1,12 +1,16 @@
 /** A replica as the stream sees it: a feed of documents, each a set of revisions, and checkpoints. */
 
+import { appendFeedChapter, type FeedChapter, feedChapterAt } from '../../src/core/replication/feed-chapters.ts';
+import {
+  type FeedPosition,
+  feedResumeSequenceOf,
+  formatFeedPosition,
+} from '../../src/core/replication/feed-position.ts';
 import type {
   ChangeFeedBatch,
   MultiLeaderStreamCheckpoint,
   SourceFeedCursor,
-} from '../../src/multi-leader/core/stream-model.ts';
-import { appendFeedChapter, type FeedChapter, feedChapterAt } from '../../src/replication/feed-chapters.ts';
-import { type FeedPosition, feedResumeSequenceOf, formatFeedPosition } from '../../src/replication/feed-position.ts';
+} from '../../src/replication/multi-leader/core/stream-model.ts';
 
 export interface StreamRevision {
   /** The identity of the database to which a client wrote the revision. */

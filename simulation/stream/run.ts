@@ -3,7 +3,7 @@
  * regions must become equal. Then the run checks the costs: of rest, of a new leader, and of large writes for other databases.
  */
 
-import type { ReplicationTopology } from '../../src/config/config.ts';
+import type { ReplicationTopology } from '../../src/core/config/config.ts';
 import { findFailure } from '../failure.ts';
 import type { RunSummary } from '../run.ts';
 import { microsecondsOf, SimulatedWorld } from '../world.ts';

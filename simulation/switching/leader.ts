@@ -1,12 +1,14 @@
 /** Drives the production core of a switch on the cluster's leader, and takes an operator's requests. */
 
+import type { PreSwitchFeed } from '../../src/core/replication/pre-switch-feeds.ts';
+import type { ReplicationStrategyAndOwners } from '../../src/core/replication/switch-state.ts';
 import {
   leadStrategySwitch,
   type StrategySwitchEffect,
   type StrategySwitchEffectGenerator,
   type StrategySwitchEffectResults,
   strategySwitchStatusTimeoutMs,
-} from '../../src/cluster/switching/core/switch-leader.ts';
+} from '../../src/replication/cluster/switching/core/switch-leader.ts';
 import {
   chooseStrategySwitchBaseReplica,
   findStrategySwitchBlockers,
@@ -14,9 +16,7 @@ import {
   type StrategySwitchNodeStatus,
   type StrategySwitchStatusByNode,
   type StrategySwitchTopology,
-} from '../../src/cluster/switching/core/switch-status.ts';
-import type { PreSwitchFeed } from '../../src/replication/pre-switch-feeds.ts';
-import type { ReplicationStrategyAndOwners } from '../../src/replication/switch-state.ts';
+} from '../../src/replication/cluster/switching/core/switch-status.ts';
 import type { SwitchingProcess } from './node.ts';
 import type { SimulatedSwitchResponse } from './participant.ts';
 

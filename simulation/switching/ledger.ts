@@ -3,14 +3,14 @@
  * whose value is the number of the last command. Numbers grow along a log, so they serve as indexes.
  */
 
-import type { PreSwitchFeed } from '../../src/replication/pre-switch-feeds.ts';
+import type { PreSwitchFeed } from '../../src/core/replication/pre-switch-feeds.ts';
 import {
   applyStrategySwitchCommand,
   type ReplicationStrategyAndOwners,
   type StrategySwitchCommand,
   type StrategySwitchState,
   type SwitchCutoverCommand,
-} from '../../src/replication/switch-state.ts';
+} from '../../src/core/replication/switch-state.ts';
 import { absent } from '../history.ts';
 import type { SwitchingEdit, SwitchingRevision } from './replica.ts';
 

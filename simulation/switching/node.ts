@@ -3,11 +3,11 @@
  * strategies are small models with the same promises: writes.ts. participant.ts answers the leader, and leader.ts drives the core.
  */
 
-import { usesLogReplication, usesPullReplication } from '../../src/config/strategies.ts';
-import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
-import type { FeedPosition } from '../../src/replication/feed-position.ts';
-import { planReplicaAfterStrategySwitch } from '../../src/replication/post-switch-replica.ts';
-import { isReplicaHolder } from '../../src/replication/switch-state.ts';
+import { usesLogReplication, usesPullReplication } from '../../src/core/config/strategies.ts';
+import type { FeedPosition } from '../../src/core/replication/feed-position.ts';
+import { planReplicaAfterStrategySwitch } from '../../src/core/replication/post-switch-replica.ts';
+import { isReplicaHolder } from '../../src/core/replication/switch-state.ts';
+import type { AckPolicyWithTimeout } from '../../src/replication/log/group/raft/ack-policy.ts';
 import { absent } from '../history.ts';
 import type { NodeProcess, SimulatedNode } from '../simulated-node.ts';
 import type { SimulatedWorld } from '../world.ts';

@@ -12,8 +12,8 @@
  * - `pause`: while the leader lives, no write waits at a gate for longer than promised.
  */
 
-import { usesLogReplication, usesPullReplication } from '../../src/config/strategies.ts';
-import { isReplicaHolder } from '../../src/replication/switch-state.ts';
+import { usesLogReplication, usesPullReplication } from '../../src/core/config/strategies.ts';
+import { isReplicaHolder } from '../../src/core/replication/switch-state.ts';
 import type { Violation } from '../history.ts';
 import type { SimulatedWorld } from '../world.ts';
 import type { SwitchingCatalog, SwitchingLedgerEntry } from './ledger.ts';

@@ -1,14 +1,14 @@
-/** A node's part in a switch: it gathers or copies, and answers the leader as src/cluster/switching/core/switch-status.ts demands. */
+/** A node's part in a switch: it gathers or copies, and answers the leader as src/replication/cluster/switching/core/switch-status.ts demands. */
 
+import { usesLogReplication } from '../../src/core/config/strategies.ts';
+import type { FeedPosition } from '../../src/core/replication/feed-position.ts';
+import type { PreSwitchFeed, PreSwitchSequenceMapping } from '../../src/core/replication/pre-switch-feeds.ts';
+import { isReplicaHolder } from '../../src/core/replication/switch-state.ts';
 import type {
   FeedEndPosition,
   StrategySwitchNodeStatus,
   StrategySwitchStepRequest,
-} from '../../src/cluster/switching/core/switch-status.ts';
-import { usesLogReplication } from '../../src/config/strategies.ts';
-import type { FeedPosition } from '../../src/replication/feed-position.ts';
-import type { PreSwitchFeed, PreSwitchSequenceMapping } from '../../src/replication/pre-switch-feeds.ts';
-import { isReplicaHolder } from '../../src/replication/switch-state.ts';
+} from '../../src/replication/cluster/switching/core/switch-status.ts';
 import type { SwitchingProcess } from './node.ts';
 import { type SwitchingFeedRow, SwitchingReplica } from './replica.ts';
 

@@ -2,11 +2,11 @@
  * A phone with a replica of its own. It is offline for longer than tombstones are kept, edits meanwhile, and then syncs with any node.
  *
  * It goes on from its checkpoint, unless the node may have forgotten a deletion that it has not seen. It then gets all documents again,
- * and drops the others. src/sync/sync-position.ts has these rules.
+ * and drops the others. src/server/sync/sync-position.ts has these rules.
  */
 
-import type { FeedPosition } from '../../src/replication/feed-position.ts';
-import { translatePreSwitchFeedPosition } from '../../src/replication/pre-switch-feeds.ts';
+import type { FeedPosition } from '../../src/core/replication/feed-position.ts';
+import { translatePreSwitchFeedPosition } from '../../src/core/replication/pre-switch-feeds.ts';
 import type { SwitchingProcess } from './node.ts';
 import { type SwitchingEdit, SwitchingReplica, type SwitchingRevision } from './replica.ts';
 

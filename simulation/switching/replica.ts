@@ -7,15 +7,15 @@
  * revision then arrives, and brings the whole document back into the feed as rows 4 and 5.
  */
 
-import type { ReplicaPositionAndCounts } from '../../src/cluster/switching/core/switch-status.ts';
-import { type FeedPosition, feedResumeSequenceOf } from '../../src/replication/feed-position.ts';
+import { type FeedPosition, feedResumeSequenceOf } from '../../src/core/replication/feed-position.ts';
 import {
   addPreSwitchSequenceMapping,
   downsamplePreSwitchSequenceMappings,
   type PreSwitchFeed,
   type PreSwitchSequenceMapping,
   translatePreSwitchFeedPosition,
-} from '../../src/replication/pre-switch-feeds.ts';
+} from '../../src/core/replication/pre-switch-feeds.ts';
+import type { ReplicaPositionAndCounts } from '../../src/replication/cluster/switching/core/switch-status.ts';
 
 /** A client's write. No two have the same id. */
 export interface SwitchingEdit {
@@ -134,7 +134,7 @@ export class SwitchingReplica {
     return next;
   }
 
-  /** The landmarks of this feed in that of the base, as src/cluster/switching/sequence-mapper.ts sets them. */
+  /** The landmarks of this feed in that of the base, as src/replication/cluster/switching/sequence-mapper.ts sets them. */
   landmarksIn(base: SwitchingReplica): readonly PreSwitchSequenceMapping[] {
     const landmarks: PreSwitchSequenceMapping[] = [];
     for (const [at, row] of base.feed.entries()) {

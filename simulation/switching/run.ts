@@ -4,11 +4,11 @@
  * under way must end, and two more must succeed within their pause, although a follower stops in the first of them.
  */
 
-import { cutoverWritePauseMsForRoundTrip } from '../../src/cluster/switching/core/switch-leader.ts';
-import { replicationStrategyNames } from '../../src/config/strategies.ts';
-import { raftDefaults } from '../../src/log/group/raft/state.ts';
-import type { FeedPosition } from '../../src/replication/feed-position.ts';
-import { isReplicaHolder, type ReplicationStrategyAndOwners } from '../../src/replication/switch-state.ts';
+import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
+import type { FeedPosition } from '../../src/core/replication/feed-position.ts';
+import { isReplicaHolder, type ReplicationStrategyAndOwners } from '../../src/core/replication/switch-state.ts';
+import { cutoverWritePauseMsForRoundTrip } from '../../src/replication/cluster/switching/core/switch-leader.ts';
+import { raftDefaults } from '../../src/replication/log/group/raft/state.ts';
 import { noCanary } from '../canaries.ts';
 import { SimulatedCluster } from '../cluster.ts';
 import { findFailure } from '../failure.ts';

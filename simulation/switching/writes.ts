@@ -8,11 +8,11 @@
  * An owner forgets a deletion as soon as it has pushed it to all other owners.
  */
 
-import { strategySwitchWritePauseMsMax } from '../../src/cluster/switching/core/switch-leader.ts';
-import { usesLogReplication, usesPullReplication } from '../../src/config/strategies.ts';
-import { computeTombstoneHorizon } from '../../src/leaderless/core/tombstone-horizon.ts';
-import { nodeNameOfNodeId } from '../../src/log/group/node-id.ts';
-import { isReplicaHolder } from '../../src/replication/switch-state.ts';
+import { usesLogReplication, usesPullReplication } from '../../src/core/config/strategies.ts';
+import { computeTombstoneHorizon } from '../../src/core/leaderless/tombstone-horizon.ts';
+import { isReplicaHolder } from '../../src/core/replication/switch-state.ts';
+import { strategySwitchWritePauseMsMax } from '../../src/replication/cluster/switching/core/switch-leader.ts';
+import { nodeNameOfNodeId } from '../../src/replication/log/group/node-id.ts';
 import type { SwitchingCatalog, SwitchingWriteRequest } from './ledger.ts';
 import type { SwitchingProcess } from './node.ts';
 import type { SwitchingRevision } from './replica.ts';

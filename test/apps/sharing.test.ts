@@ -2,8 +2,8 @@
 
 import type { Page } from 'playwright-core';
 import { beforeAll, expect, test } from 'vitest';
-import { connect } from '../../src/client/client.ts';
-import { setUpExampleAppSharing } from '../../src/dev/sample-databases.ts';
+import { connect } from '../../src/sdk/client/client.ts';
+import { setUpExampleAppSharing } from '../../src/tools/dev/sample-databases.ts';
 import { finish, inNewYork, listed } from './calendar-page.ts';
 import { inspect } from './inspect.ts';
 import { koreanPhone, openStage, phone, setOffline, signUp } from './stage.ts';

@@ -3,9 +3,9 @@
 import { join } from 'node:path';
 import type { Browser, BrowserContext, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect } from 'vitest';
-import { connect } from '../../src/client/client.ts';
-import { serveExampleApps } from '../../src/dev/example-apps.ts';
+import { connect } from '../../src/sdk/client/client.ts';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';
+import { serveExampleApps } from '../../src/tools/dev/example-apps.ts';
 import { root } from '../end-to-end/build.ts';
 import { launchChromium, launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { makeExamples } from '../end-to-end/sample.ts';

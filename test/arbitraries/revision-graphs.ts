@@ -6,13 +6,13 @@ import {
   formatRevisionId,
   generationOf,
   normalizeRevisionParents,
-} from '../../src/document/graph/revision.ts';
+} from '../../src/core/document/graph/revision.ts';
 import {
   addRevision,
   emptyRevisionGraph,
   type RevisionGraph,
   type RevisionGraphNode,
-} from '../../src/document/graph/revision-graph.ts';
+} from '../../src/core/document/graph/revision-graph.ts';
 
 const hexDigest = fc.array(fc.integer({ min: 0, max: 15 }), { minLength: 32, maxLength: 32 }).map((digits) => {
   return digits.map((digit) => digit.toString(16)).join('');

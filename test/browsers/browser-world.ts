@@ -13,7 +13,7 @@ import type { Tab } from '../engines/engine.ts';
 import type { TestBrowser } from '../engines/engines.ts';
 
 const program = `
-  import { openDevice } from './src/device/device.ts';
+  import { openDevice } from './src/sdk/device/device.ts';
   const { name, node, own, plain } = Object.fromEntries(new URLSearchParams(location.search));
   for (const kind of ['error', 'unhandledrejection'])
     addEventListener(kind, (event) => fetch('/error', { method: 'POST', body: String(event.message ?? event.reason) }));

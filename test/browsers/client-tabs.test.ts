@@ -2,8 +2,8 @@
 
 import type { Page } from 'playwright-core';
 import { expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../src/client/client.ts';
 import { openNode } from '../../src/node.ts';
+import { connect } from '../../src/sdk/client/client.ts';
 import { testProvider } from '../../src/testing.ts';
 import { sizeOfRun } from '../cases.ts';
 import { serve } from '../client/faulty-line.ts';
@@ -14,7 +14,7 @@ import { launchHeadlessShell } from '../end-to-end/chromium.ts';
 
 /** A feed also looks by itself every 12 seconds. Timers of over five seconds never fire here, so only news wakes it. */
 const program = `
-  import { connect } from './src/client/client.ts';
+  import { connect } from './src/sdk/client/client.ts';
   const start = setTimeout;
   globalThis.setTimeout = (work, ms) => (ms > 5_000 ? 0 : start(work, ms));
   const db = (globalThis.db = connect(location.origin).database(location.hash.slice(1)));
@@ -75,7 +75,7 @@ it(`lets ${tabCount} tabs wait on one connection, also when its holder closes or
 }, 120_000);
 
 const withTokens = `
-  import { connect } from './src/client/client.ts';
+  import { connect } from './src/sdk/client/client.ts';
   const start = setTimeout;
   globalThis.setTimeout = (work, ms) => (ms > 5_000 ? 0 : start(work, ms));
   const tercet = connect(new URLSearchParams(location.search).get('node'), { token: () => token });

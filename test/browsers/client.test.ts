@@ -51,8 +51,8 @@ it('keeps the query of a component that connects in each render, and begins it a
   await items.add({ n: 1 });
   const program = `
     import { createRoot } from 'react-dom/client';
-    import { connect } from './src/client/client.ts';
-    import { useLive } from './src/react/react.ts';
+    import { connect } from './src/sdk/client/client.ts';
+    import { useLive } from './src/sdk/react/react.ts';
     globalThis.renders = 0;
     function Count() {
       const live = (globalThis.live = useLive(connect('${url}').database('${name}'), {}));

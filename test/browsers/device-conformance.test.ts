@@ -4,7 +4,7 @@ import { pageBundle } from '../client/page-bundle.ts';
 import { launchChromium } from '../end-to-end/chromium.ts';
 
 const program = `
-  import { createBrowserStorage } from './src/device/storage/browser-storage.ts';
+  import { createBrowserStorage } from './src/sdk/device/storage/browser-storage.ts';
   import { checkDeviceStorageLaws } from './test/conformance/device-storage-conformance.ts';
   window.check = (seed) => checkDeviceStorageLaws(() => createBrowserStorage('seed ' + seed), seed);`;
 

@@ -26,8 +26,8 @@ const shown = (page: Page, expression: string) => expect.poll(() => page.evaluat
 async function site(program: string, isServed = (_: string) => true): Promise<string> {
   const outdir = mkdtempSync(join(tmpdir(), 'tercet-site-'));
   const alias = {
-    'tercet/device': './src/device/device.ts',
-    'tercet/react': './src/react/react.ts',
+    'tercet/device': './src/sdk/device/device.ts',
+    'tercet/react': './src/sdk/react/react.ts',
   };
   const stdin = {
     contents: program.replace('http://127.0.0.1:5984', world.urls[0]!),

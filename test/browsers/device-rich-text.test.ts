@@ -27,8 +27,8 @@ async function site(database: string): Promise<string> {
   const contents = `
     import { WebsocketProvider } from 'y-websocket';
     import { Doc } from 'yjs';
-    import { openDevice } from './src/device/device.ts';
-    import { SharedText } from './src/device/text/text.ts';
+    import { openDevice } from './src/sdk/device/device.ts';
+    import { SharedText } from './src/sdk/device/text/text.ts';
     const user = location.hash.slice(1);
     const credentials = { name: user === 'live' ? 'ann' : user, password: '${password}' };
     let text = { doc: new Doc() };

@@ -11,7 +11,7 @@ import { pageBundle } from '../client/page-bundle.ts';
 import { launchChromium } from '../end-to-end/chromium.ts';
 
 const program = `
-  import { openDevice } from './src/device/device.ts';
+  import { openDevice } from './src/sdk/device/device.ts';
   function unpacked(_name, value) {
     if (value?.$blob) return new Blob([new Uint8Array(value.$blob)], { type: value.type });
     return value?.$bytes ? new Uint8Array(value.$bytes) : value;

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { ConflictError, connect } from '../../src/client/client.ts';
-import { memoryStorage, openDevice, userDatabase } from '../../src/device/device.ts';
 import { type NodeOptions, openNode, type TercetNode } from '../../src/node.ts';
+import { ConflictError, connect } from '../../src/sdk/client/client.ts';
+import { memoryStorage, openDevice, userDatabase } from '../../src/sdk/device/device.ts';
 import { admin } from './scene.ts';
 
 const open = (options: Pick<NodeOptions, 'oldPassword' | 'perUser' | 'signUp'>) =>

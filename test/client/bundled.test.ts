@@ -3,8 +3,8 @@
 import { createRequire } from 'node:module';
 import { compileFunction } from 'node:vm';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import type { connect } from '../../src/client/client.ts';
 import { openNode } from '../../src/node.ts';
+import type { connect } from '../../src/sdk/client/client.ts';
 import { pageBundle } from './page-bundle.ts';
 
 it.each([
@@ -12,7 +12,7 @@ it.each([
   ['without the part that it loads on demand', ['*/database-change-watcher.ts'], 'feed=longpoll'],
 ])('feeds and live queries work in a CommonJS bundle %s', async (_, external, waiting) => {
   const options = { format: 'cjs', external, supported: { 'dynamic-import': false } };
-  const code = pageBundle("export { connect } from './src/client/client.ts'", options);
+  const code = pageBundle("export { connect } from './src/sdk/client/client.ts'", options);
   const module = { exports: {} as { connect: typeof connect } };
   compileFunction(code, ['module', 'require'])(module, createRequire(import.meta.url));
   const node = await openNode({ memory: true, listen: false, logLevel: 'error' });

@@ -4,8 +4,8 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { setImmediate as nextTick } from 'node:timers/promises';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { connect, type Database, type TokenSource } from '../../src/client/client.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
+import { connect, type Database, type TokenSource } from '../../src/sdk/client/client.ts';
 import { testProvider } from '../../src/testing.ts';
 import { admin, collect, upTo } from './scene.ts';
 

@@ -1,6 +1,6 @@
 /** The client's promises. suite.test.ts runs each of them in every way in which a program can reach a node. */
 
-import { ConflictError, NoAnswerError, RequestError, TercetError } from '../../src/client/client.ts';
+import { ConflictError, NoAnswerError, RequestError, TercetError } from '../../src/sdk/client/client.ts';
 import type { Fault } from './faulty-line.ts';
 import { collect, fails, type Item, type Scene, same, upTo } from './scene.ts';
 

@@ -2,7 +2,7 @@
 
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
-import { connect, type TercetError } from '../../src/client/client.ts';
+import { connect, type TercetError } from '../../src/sdk/client/client.ts';
 
 const [closedUrl = '', nodeUrl = ''] = process.argv.slice(2);
 const outcomeOf = (write: Promise<unknown>) =>

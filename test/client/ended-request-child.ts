@@ -7,7 +7,7 @@ const never = new Promise<never>(() => {});
 const { setImmediate: immediately } = globalThis;
 // The client keeps the function that it finds at its start.
 Object.assign(globalThis, { setImmediate() {} });
-const { connect } = await import('../../src/client/client.ts');
+const { connect } = await import('../../src/sdk/client/client.ts');
 Object.assign(globalThis, { setImmediate: immediately });
 
 const tercet = connect(process.argv[2]!, { deadlineMs: 10_000 });

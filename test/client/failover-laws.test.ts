@@ -2,9 +2,9 @@
 
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
-import { connect, NoAnswerError, RequestError, TercetError } from '../../src/client/client.ts';
-import { decideRetry, type RetryState } from '../../src/client/failover.ts';
-import { type Device, memoryStorage, openDevice } from '../../src/device/device.ts';
+import { connect, NoAnswerError, RequestError, TercetError } from '../../src/sdk/client/client.ts';
+import { decideRetry, type RetryState } from '../../src/sdk/client/failover.ts';
+import { type Device, memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { upTo } from './scene.ts';
 
 const passing = [408, 429, 502, 503, 504];

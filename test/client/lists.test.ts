@@ -1,8 +1,8 @@
 /** `all()` against a stand-in for a node, whose answer breaks or has a damaged document. */
 
 import { expect, it } from 'vitest';
-import { connect } from '../../src/client/client.ts';
-import type { ListOptions } from '../../src/client/client-types.ts';
+import { connect } from '../../src/sdk/client/client.ts';
+import type { ListOptions } from '../../src/sdk/client/client-types.ts';
 
 interface Faults {
   /** The first answer ends behind so many rows. */

@@ -2,13 +2,13 @@
 
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { BatchInbox } from '../../src/client/batch-inbox.ts';
-import { type Change, type ClientOptions, connect, type Query } from '../../src/client/client.ts';
-import { rowsAfterPage } from '../../src/client/live-query-rows.ts';
-import { readResponseLines } from '../../src/client/response-lines.ts';
+import { systemClock } from '../../src/core/runtime/system-clock.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
-import { systemClock } from '../../src/runtime/system-clock.ts';
-import { CommitNotifyingStore } from '../../src/store/commit-notifying-store.ts';
+import { BatchInbox } from '../../src/sdk/client/batch-inbox.ts';
+import { type Change, type ClientOptions, connect, type Query } from '../../src/sdk/client/client.ts';
+import { rowsAfterPage } from '../../src/sdk/client/live-query-rows.ts';
+import { readResponseLines } from '../../src/sdk/client/response-lines.ts';
+import { CommitNotifyingStore } from '../../src/storage/store/commit-notifying-store.ts';
 import { sizeOfRun } from '../cases.ts';
 import { ask } from '../conformance/node-requests.ts';
 import { collect } from './scene.ts';

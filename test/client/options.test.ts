@@ -1,6 +1,7 @@
 /** Each option of any call is given to each call. The call must refuse it, or behave otherwise than without it. */
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { openNode, type TercetNode } from '../../src/node.ts';
 import {
   type Conflict,
   connect,
@@ -10,9 +11,8 @@ import {
   RequestError,
   TercetClient,
   type Written,
-} from '../../src/client/client.ts';
-import { memoryStorage, openDevice } from '../../src/device/device.ts';
-import { openNode, type TercetNode } from '../../src/node.ts';
+} from '../../src/sdk/client/client.ts';
+import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { openTestCluster } from '../../src/testing.ts';
 import { admin, collect, type Item, Scene } from './scene.ts';
 

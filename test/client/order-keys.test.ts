@@ -2,14 +2,14 @@
 
 import fc from 'fast-check';
 import { expect, it, onTestFinished } from 'vitest';
-import { orderBetween } from '../../src/client/client.ts';
-import { orderBetween as ofDevice } from '../../src/device/device.ts';
-import { loadCollationTable } from '../../src/indexes/thread/collation.ts';
+import { compareCodeUnits } from '../../src/core/query/code-units.ts';
+import { compareCollated } from '../../src/core/query/collation.ts';
+import { SortKeyEncoder } from '../../src/core/query/sort-key.ts';
+import { TextCollationEncoder } from '../../src/core/query/text-collation.ts';
 import { openNode } from '../../src/node.ts';
-import { compareCodeUnits } from '../../src/query/code-units.ts';
-import { compareCollated } from '../../src/query/collation.ts';
-import { SortKeyEncoder } from '../../src/query/sort-key.ts';
-import { TextCollationEncoder } from '../../src/query/text-collation.ts';
+import { orderBetween } from '../../src/sdk/client/client.ts';
+import { orderBetween as ofDevice } from '../../src/sdk/device/device.ts';
+import { loadCollationTable } from '../../src/server/indexes/thread/collation.ts';
 import { LoneNode } from '../device/lone-node.ts';
 import { pageBundle } from './page-bundle.ts';
 
@@ -103,7 +103,7 @@ it.each(['a0', 'Zz', '', 'cb', 5, {}])('refuses the neighbour %j, and says how t
 });
 
 it('is not in the download of a page that does not use it', () => {
-  const has = (name: string) => pageBundle(`export { ${name} } from './src/client/client.ts'`, { format: 'esm' });
+  const has = (name: string) => pageBundle(`export { ${name} } from './src/sdk/client/client.ts'`, { format: 'esm' });
   expect([has('orderBetween'), has('connect')].map((code) => code.includes('bcjmptvw'))).toEqual([true, false]);
 });
 

@@ -1,12 +1,12 @@
 /** The law: an answer that is not a node's is named as a proxy's, with its status and server, and never with its markup. */
 
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { ignoreNotFound } from '../../src/admin/database-requests.ts';
-import { createRunningNodeClient } from '../../src/admin/running-node-client.ts';
-import { connect } from '../../src/client/client.ts';
-import type { DocumentPushOffer } from '../../src/device/core/push-offers.ts';
-import { PushOutbox } from '../../src/device/core/push-outbox.ts';
-import { memoryStorage, openDevice } from '../../src/device/device.ts';
+import { connect } from '../../src/sdk/client/client.ts';
+import type { DocumentPushOffer } from '../../src/sdk/device/core/push-offers.ts';
+import { PushOutbox } from '../../src/sdk/device/core/push-outbox.ts';
+import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
+import { ignoreNotFound } from '../../src/tools/admin/database-requests.ts';
+import { createRunningNodeClient } from '../../src/tools/admin/running-node-client.ts';
 
 const url = 'http://localhost';
 

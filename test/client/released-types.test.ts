@@ -1,9 +1,9 @@
 /** Programs that compiled against 0.3.0. The compiler runs these cases. */
 
 import { it } from 'vitest';
-import type { ChangesOptions, Database, Doc, Found, Query } from '../../src/client/client.ts';
-import type { DatabaseOptions, Device, DeviceDatabase } from '../../src/device/device.ts';
-import type * as hooks from '../../src/react/react.ts';
+import type { ChangesOptions, Database, Doc, Found, Query } from '../../src/sdk/client/client.ts';
+import type { DatabaseOptions, Device, DeviceDatabase } from '../../src/sdk/device/device.ts';
+import type * as hooks from '../../src/sdk/react/react.ts';
 
 declare const useLive: typeof hooks.useLive;
 

@@ -1,8 +1,8 @@
 /** Answers that a healthy node of this version does not give, and behaviour on which existing programs rely. */
 
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { ConflictError, connect, QuorumError, RequestError, TercetError } from '../../src/client/client.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
+import { ConflictError, connect, QuorumError, RequestError, TercetError } from '../../src/sdk/client/client.ts';
 import { openTestCluster } from '../../src/testing.ts';
 import { freePorts } from '../ports.ts';
 import { collect, upTo } from './scene.ts';

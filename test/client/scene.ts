@@ -1,6 +1,6 @@
 /** The means of a case of the client's suite. Pages load this file too, so it has assertions of its own. */
 
-import { type Address, type ClientOptions, connect, type Settings } from '../../src/client/client.ts';
+import { type Address, type ClientOptions, connect, type Settings } from '../../src/sdk/client/client.ts';
 import type { Fault, Order } from './faulty-line.ts';
 
 export const admin = { name: 'anna', password: 'secret' };

@@ -1,8 +1,8 @@
 /** The cases of cases.ts: in the process, over HTTP, and with three nodes. */
 
 import { afterAll, beforeAll, describe, it } from 'vitest';
-import type { Address } from '../../src/client/client.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
+import type { Address } from '../../src/sdk/client/client.ts';
 import { openTestCluster } from '../../src/testing.ts';
 import { casesOfRun } from '../cases.ts';
 import { cases } from './cases.ts';

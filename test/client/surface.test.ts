@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
 import { expect, expectTypeOf, it } from 'vitest';
-import type { Database, Id, Query, Rev } from '../../src/client/client.ts';
+import type { Database, Id, Query, Rev } from '../../src/sdk/client/client.ts';
 import { pageBundle, pageChunks } from './page-bundle.ts';
 
 const sizeOf = (chunks: readonly string[]) =>
@@ -11,8 +11,8 @@ const sizeOf = (chunks: readonly string[]) =>
 
 // The bounds only guard against accidents, such as an import of the node's code. The first live feed loads the rest.
 it.each([
-  ["{ connect } from './src/client/client.ts'", 50, 5],
-  ["* from './src/client/client.ts'", 50, 5],
+  ["{ connect } from './src/sdk/client/client.ts'", 50, 5],
+  ["* from './src/sdk/client/client.ts'", 50, 5],
 ])('%s is at most %d KB gzipped at first, and %d KB on demand', (names, firstKilobytes, laterKilobytes) => {
   const { first, later } = pageChunks(`export ${names}`, { minify: true });
   expect(sizeOf(first)).toBeLessThanOrEqual(firstKilobytes * 1_024);
@@ -20,7 +20,7 @@ it.each([
   expect([...first, ...later].join().includes('invalid_design_doc'), "has the node's table of errors").toBe(false);
 });
 
-const hooks = (names: string) => `export ${names} from './src/react/react.ts'`;
+const hooks = (names: string) => `export ${names} from './src/sdk/react/react.ts'`;
 const withoutReact = { minify: true, external: ['react'], format: 'esm' };
 
 it('gives a page that uses only `useLive` and `useShared` at most 0.5 KB gzipped of the hooks', () => {
@@ -58,11 +58,11 @@ it('has types that tell ids from revisions, and know the fields of a document', 
 
 it.each([
   ...['client', 'database-client', 'replicas'].map((name) => `client/${name}.ts`),
-  ...readdirSync(new URL('../../src/react', import.meta.url)).flatMap((name) =>
+  ...readdirSync(new URL('../../src/sdk/react', import.meta.url)).flatMap((name) =>
     /^(use-|react)/.test(name) ? `react/${name}` : [],
   ),
 ])('shows an example for each function of %s', (name) => {
-  const source = readFileSync(new URL(`../../src/${name}`, import.meta.url), 'utf8');
+  const source = readFileSync(new URL(`../../src/sdk/${name}`, import.meta.url), 'utf8');
   const functions = [
     ...source.matchAll(/^(?:export function | {2}(?:async |get )?)(?!constructor|useEffect)(\w+)[(<]/gm),
   ];

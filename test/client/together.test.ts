@@ -2,6 +2,7 @@
 
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { openNode, type TercetNode } from '../../src/node.ts';
 import {
   type ClientOptions,
   ConflictError,
@@ -9,8 +10,7 @@ import {
   type RequestError,
   type Settings,
   type WriteOptions,
-} from '../../src/client/client.ts';
-import { openNode, type TercetNode } from '../../src/node.ts';
+} from '../../src/sdk/client/client.ts';
 import { openTestCluster } from '../../src/testing.ts';
 import { upTo } from './scene.ts';
 

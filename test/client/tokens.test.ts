@@ -1,9 +1,9 @@
 /** The client with the tokens of an identity provider. */
 
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { connect, type TokenSource } from '../../src/client/client.ts';
-import { sendWithBearerToken } from '../../src/client/tokens.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
+import { connect, type TokenSource } from '../../src/sdk/client/client.ts';
+import { sendWithBearerToken } from '../../src/sdk/client/tokens.ts';
 import { testProvider } from '../../src/testing.ts';
 import { ask } from '../conformance/node-requests.ts';
 import { upTo } from './scene.ts';

@@ -2,8 +2,8 @@
 
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { ConflictError, connect, type Database, type Settings, TercetError } from '../../src/client/client.ts';
 import type { TercetNode } from '../../src/node.ts';
+import { ConflictError, connect, type Database, type Settings, TercetError } from '../../src/sdk/client/client.ts';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';
 import { type Item, upTo } from './scene.ts';
 

@@ -1,6 +1,7 @@
 /** Types that catch mistakes. The compiler runs these cases: each `@ts-expect-error` fails when its mistake passes. */
 
 import { afterAll, beforeAll, describe, expect, expectTypeOf, it, onTestFinished } from 'vitest';
+import { openNode, type TercetNode } from '../../src/node.ts';
 import {
   type ChangesOptions,
   connect,
@@ -10,9 +11,8 @@ import {
   type Schema,
   SchemaError,
   type Selector,
-} from '../../src/client/client.ts';
-import { type DeviceDatabase, openDevice } from '../../src/device/device.ts';
-import { openNode, type TercetNode } from '../../src/node.ts';
+} from '../../src/sdk/client/client.ts';
+import { type DeviceDatabase, openDevice } from '../../src/sdk/device/device.ts';
 import { collect } from './scene.ts';
 
 interface Task {

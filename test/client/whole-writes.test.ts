@@ -1,10 +1,10 @@
 /** Transactions that are whole and count once, rows that fail alone, and addresses as people write them. */
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { connect, type Database, type Transaction } from '../../src/client/client.ts';
-import { extractUrlCredentials } from '../../src/client/options.ts';
-import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
+import { connect, type Database, type Transaction } from '../../src/sdk/client/client.ts';
+import { extractUrlCredentials } from '../../src/sdk/client/options.ts';
+import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { FaultyLine } from './faulty-line.ts';
 import { admin, collect, type Item, Scene, upTo } from './scene.ts';
 

@@ -1,8 +1,8 @@
 /** `POST /_backup/changes` and `/_backup/targets` at one node: damage, removals, refusals, and answers that a node would not give. */
 
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { createRunningNodeClient } from '../../src/admin/running-node-client.ts';
-import { DatabaseKeyBuilder, databaseKeyKinds } from '../../src/store/keys.ts';
+import { DatabaseKeyBuilder, databaseKeyKinds } from '../../src/storage/store/keys.ts';
+import { createRunningNodeClient } from '../../src/tools/admin/running-node-client.ts';
 import { linesByDatabase, MemoryChain } from '../support/memory-chain.ts';
 import { startTestApp, type TestApp } from './http-app.ts';
 

@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { onTestFinished, vi } from 'vitest';
-import type { runRestoreCommand } from '../../src/cli/restore.ts';
 import type { TercetNode } from '../../src/node.ts';
+import type { runRestoreCommand } from '../../src/tools/cli/restore.ts';
 import { createProxyServer } from '../proxy-server.ts';
 
 /**

@@ -2,14 +2,14 @@
 
 import { execFile } from 'node:child_process';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { clusterStatusToJson } from '../../src/http/endpoints/cluster.ts';
-import { ClusterEventLog } from '../../src/overview/cluster-event-log.ts';
-import type { ClusterStatusResponse } from '../../src/overview/core/status-responses.ts';
-import { ClusterOverviewCollector } from '../../src/overview/overview-collector.ts';
-import { PeerInbox } from '../../src/peers/inbox.ts';
-import { noopPeerTransport } from '../../src/peers/peer-transport.ts';
-import { systemClock as clock } from '../../src/runtime/system-clock.ts';
-import { systemRandom as random } from '../../src/runtime/system-random.ts';
+import type { ClusterStatusResponse } from '../../src/core/overview/status-responses.ts';
+import { systemClock as clock } from '../../src/core/runtime/system-clock.ts';
+import { systemRandom as random } from '../../src/core/runtime/system-random.ts';
+import { PeerInbox } from '../../src/replication/peers/inbox.ts';
+import { noopPeerTransport } from '../../src/replication/peers/peer-transport.ts';
+import { clusterStatusToJson } from '../../src/server/http/endpoints/cluster.ts';
+import { ClusterEventLog } from '../../src/server/overview/cluster-event-log.ts';
+import { ClusterOverviewCollector } from '../../src/server/overview/overview-collector.ts';
 import { builtMain } from '../end-to-end/build.ts';
 import { closedUrl } from '../ports.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';

@@ -1,7 +1,7 @@
 /** `tercet node` against nodes that answer what the test says; without a process, of which it needs nothing. */
 
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
-import { runClusterMembershipCommand } from '../../src/cli/node.ts';
+import { runClusterMembershipCommand } from '../../src/tools/cli/node.ts';
 import { serve } from '../client/faulty-line.ts';
 import { closedUrl } from '../ports.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';

@@ -9,8 +9,8 @@
  */
 
 import { SeededRandom } from '../../simulation/random.ts';
-import type { DeviceStoragePage } from '../../src/device/core/pages.ts';
-import type { DeviceAttachmentBlob, DeviceStorage } from '../../src/device/ports/storage.ts';
+import type { DeviceStoragePage } from '../../src/sdk/device/core/pages.ts';
+import type { DeviceAttachmentBlob, DeviceStorage } from '../../src/sdk/device/ports/storage.ts';
 
 const texts = ['', 'a', 'A', 'a\0b', 'a\0c', '\ud83d', '\ud83e', '\ufeff우유 🍵', '1', '1.0', `'"%_\\`, '__proto__'];
 const hashes = ['0a', '0a1', '1e3', '1000'];

@@ -2,7 +2,7 @@
 
 import sqlite, { type Database } from 'node-sqlite3-wasm';
 import { describe, it, onTestFinished } from 'vitest';
-import { memoryStorage, type SqliteDatabase, sqliteStorage } from '../../src/device/device.ts';
+import { memoryStorage, type SqliteDatabase, sqliteStorage } from '../../src/sdk/device/device.ts';
 import { sizeOfRun } from '../cases.ts';
 import { checkDeviceStorageLaws } from './device-storage-conformance.ts';
 

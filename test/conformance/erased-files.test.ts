@@ -1,13 +1,13 @@
 /** The law of "Erase a person" on real LevelDB: a day later, no file of the data directory has the data. */
 
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { runBackupCommand } from '../../src/cli/backup.ts';
-import { runRestoreCommand } from '../../src/cli/restore.ts';
+import { systemClock } from '../../src/core/runtime/system-clock.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
-import { systemClock } from '../../src/runtime/system-clock.ts';
-import { unnamedContentKeyRange } from '../../src/store/keys.ts';
-import type { KeyValueStore } from '../../src/store/store.ts';
-import { type NodePlatform, nodePlatformOf, withNodePlatform } from '../../src/wiring/host-machine.ts';
+import { type NodePlatform, nodePlatformOf, withNodePlatform } from '../../src/server/wiring/host-machine.ts';
+import { unnamedContentKeyRange } from '../../src/storage/store/keys.ts';
+import type { KeyValueStore } from '../../src/storage/store/store.ts';
+import { runBackupCommand } from '../../src/tools/cli/backup.ts';
+import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
 import { filesHaving, incompressibleText } from '../support/file-search.ts';
 import { TestClock } from '../support/test-clock.ts';
 import { otherDocument, secretsDesign } from '../whole-nodes/personal-data.ts';

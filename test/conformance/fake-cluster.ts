@@ -1,23 +1,23 @@
 /** Cluster services that do as a test says, and databases whose writes tell of the acknowledgement that it says. */
 
-import { onBehalfOfHeader } from '../../src/access/on-behalf-of.ts';
-import { signPeerRequest } from '../../src/access/peer-proof.ts';
-import type { Databases, WritePathFactory } from '../../src/database/databases.ts';
-import type {
-  DatabaseWriteOptions,
-  RequestedAckSettings,
-  SingleLeaderAckReceipt,
-} from '../../src/database/writing/write-path.ts';
-import { failure, type TercetError } from '../../src/errors/errors.ts';
-import { buildDatabaseReplicationConfig } from '../../src/log/catalog/replication-choice.ts';
-import { peerAuthProofHeader } from '../../src/runtime/peer-proof-headers.ts';
-import { systemClock } from '../../src/runtime/system-clock.ts';
+import { failure, type TercetError } from '../../src/core/errors/errors.ts';
+import { peerAuthProofHeader } from '../../src/core/runtime/peer-proof-headers.ts';
+import { systemClock } from '../../src/core/runtime/system-clock.ts';
+import { buildDatabaseReplicationConfig } from '../../src/replication/log/catalog/replication-choice.ts';
 import type {
   ClusterServices,
   LeaderLocation,
   RaftGroupLogPosition,
   RaftGroupStatus,
-} from '../../src/services/node-services.ts';
+} from '../../src/replication/services/node-services.ts';
+import { onBehalfOfHeader } from '../../src/server/access/on-behalf-of.ts';
+import { signPeerRequest } from '../../src/server/access/peer-proof.ts';
+import type { Databases, WritePathFactory } from '../../src/storage/database/databases.ts';
+import type {
+  DatabaseWriteOptions,
+  RequestedAckSettings,
+  SingleLeaderAckReceipt,
+} from '../../src/storage/database/writing/write-path.ts';
 import { startTestApp, type TestApp, type TestAppOptions } from './http-app.ts';
 
 const secret = 'the secret of the test cluster';

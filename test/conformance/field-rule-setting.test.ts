@@ -5,11 +5,11 @@
 
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { runBackupCommand } from '../../src/cli/backup.ts';
-import { runRestoreCommand } from '../../src/cli/restore.ts';
-import { replicationStrategyNames } from '../../src/config/strategies.ts';
-import { Database } from '../../src/database/database.ts';
-import { failure } from '../../src/errors/errors.ts';
+import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
+import { failure } from '../../src/core/errors/errors.ts';
+import { Database } from '../../src/storage/database/database.ts';
+import { runBackupCommand } from '../../src/tools/cli/backup.ts';
+import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
 import { runOn } from './backup-commands.ts';
 import { openWorld } from './replication-world.ts';
 import { openSharingWorld, type SharingWorld } from './sharing-world.ts';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { afterAll, beforeAll, expect } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import type { Database } from '../../src/database/database.ts';
+import type { Database } from '../../src/storage/database/database.ts';
 import { withHeldProcess } from '../whole-nodes/machines/held-process.ts';
 import { HeldTime } from '../whole-nodes/machines/held-time.ts';
 import type { Host } from '../whole-nodes/machines/host.ts';

@@ -3,10 +3,10 @@
 import PouchDB from 'pouchdb';
 import memoryAdapter from 'pouchdb-adapter-memory';
 import { describe, expect, test } from 'vitest';
-import { connect } from '../../src/client/client.ts';
-import { connectReplicas } from '../../src/client/replicas.ts';
-import { applyDocumentEdit } from '../../src/database/writing/apply-writes.ts';
-import { revisionDigestOf } from '../../src/document/graph/revision.ts';
+import { revisionDigestOf } from '../../src/core/document/graph/revision.ts';
+import { connect } from '../../src/sdk/client/client.ts';
+import { connectReplicas } from '../../src/sdk/client/replicas.ts';
+import { applyDocumentEdit } from '../../src/storage/database/writing/apply-writes.ts';
 import { isLong, sizeOfRun } from '../cases.ts';
 import { documentEdit, writtenRevisionOf } from '../support/memory-database.ts';
 import type { Host } from '../whole-nodes/machines/host.ts';

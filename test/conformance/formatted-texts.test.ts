@@ -14,7 +14,7 @@ import {
   decodeStoredYjsState,
   yjsDocHasAllEditsOf,
   yjsDocToBodyFields,
-} from '../../src/document/text/shared-text.ts';
+} from '../../src/core/document/text/shared-text.ts';
 import { sizeOfRun } from '../cases.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
 import { closeAll, open, openTwo, type World } from './live-world.ts';

@@ -1,7 +1,7 @@
 /** Functions of design documents that decide on writes and on rows of feeds, whatever the strategy of the database is. */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { replicationStrategyNames } from '../../src/config/strategies.ts';
+import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import { freePorts } from '../ports.ts';
 import { call, eventually, ok, openWorld } from './replication-world.ts';
 

@@ -3,13 +3,13 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { expect, type TestContext, test } from 'vitest';
-import { replaceClusterNode } from '../../src/admin/cluster-members.ts';
-import { createRunningNodeClient } from '../../src/admin/running-node-client.ts';
-import { runBackupCommand } from '../../src/cli/backup.ts';
-import { runRestoreCommand } from '../../src/cli/restore.ts';
-import { basicAuthorization } from '../../src/client/wire.ts';
 import type { TercetNode } from '../../src/node.ts';
-import { createCliProgressReporter } from '../../src/reporting/progress.ts';
+import { basicAuthorization } from '../../src/sdk/client/wire.ts';
+import { replaceClusterNode } from '../../src/tools/admin/cluster-members.ts';
+import { createRunningNodeClient } from '../../src/tools/admin/running-node-client.ts';
+import { runBackupCommand } from '../../src/tools/cli/backup.ts';
+import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
+import { createCliProgressReporter } from '../../src/tools/reporting/progress.ts';
 import { freePorts } from '../ports.ts';
 import { call, eventually, ok, openWorld } from './replication-world.ts';
 

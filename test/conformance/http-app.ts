@@ -6,25 +6,16 @@ import type { Server } from 'node:http';
 import { createConnection } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createAccessControl } from '../../src/access/authentication.ts';
-import { DynamicClusterConfig } from '../../src/access/dynamic-settings.ts';
-import { NodeBucket } from '../../src/bucket/node-bucket.ts';
-import { limits } from '../../src/config/config.ts';
-import { Databases, type WritePathFactory } from '../../src/database/databases.ts';
-import { assert } from '../../src/errors/errors.ts';
-import { DesignFunctionDispatcher } from '../../src/functions/design-function-dispatcher.ts';
-import { createHttpApp } from '../../src/http/app.ts';
-import { readStoredCorsSettings } from '../../src/http/exchange/stored-cors-settings.ts';
-import { IndexManager } from '../../src/indexes/index-manager.ts';
-import { createMemoryObjectStore } from '../../src/objects/memory-object-store.ts';
-import { PeerInbox } from '../../src/peers/inbox.ts';
-import { noopPeerTransport } from '../../src/peers/peer-transport.ts';
-import { sha256Digest128 } from '../../src/runtime/digest.ts';
-import type { Clock } from '../../src/runtime/ports.ts';
-import { systemClock } from '../../src/runtime/system-clock.ts';
-import { systemRandom } from '../../src/runtime/system-random.ts';
-import type { LiveEditingService } from '../../src/services/live-editing.ts';
-import type { ClusterMonitoringService } from '../../src/services/monitoring.ts';
+import { limits } from '../../src/core/config/config.ts';
+import { assert } from '../../src/core/errors/errors.ts';
+import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
+import type { Clock } from '../../src/core/runtime/ports.ts';
+import { systemClock } from '../../src/core/runtime/system-clock.ts';
+import { systemRandom } from '../../src/core/runtime/system-random.ts';
+import { PeerInbox } from '../../src/replication/peers/inbox.ts';
+import { noopPeerTransport } from '../../src/replication/peers/peer-transport.ts';
+import type { LiveEditingService } from '../../src/replication/services/live-editing.ts';
+import type { ClusterMonitoringService } from '../../src/replication/services/monitoring.ts';
 import type {
   ClusterServices,
   CorsSettings,
@@ -33,9 +24,18 @@ import type {
   NodeServices,
   RaftGroupStatus,
   ReplicatorService,
-} from '../../src/services/node-services.ts';
-import { createMemoryStore } from '../../src/store/memory-store.ts';
-import type { KeyValueStore, StoreHealth } from '../../src/store/store.ts';
+} from '../../src/replication/services/node-services.ts';
+import { createAccessControl } from '../../src/server/access/authentication.ts';
+import { DynamicClusterConfig } from '../../src/server/access/dynamic-settings.ts';
+import { NodeBucket } from '../../src/server/bucket/node-bucket.ts';
+import { DesignFunctionDispatcher } from '../../src/server/functions/design-function-dispatcher.ts';
+import { createHttpApp } from '../../src/server/http/app.ts';
+import { readStoredCorsSettings } from '../../src/server/http/exchange/stored-cors-settings.ts';
+import { IndexManager } from '../../src/server/indexes/index-manager.ts';
+import { Databases, type WritePathFactory } from '../../src/storage/database/databases.ts';
+import { createMemoryObjectStore } from '../../src/storage/objects/memory-object-store.ts';
+import { createMemoryStore } from '../../src/storage/store/memory-store.ts';
+import type { KeyValueStore, StoreHealth } from '../../src/storage/store/store.ts';
 
 export interface TestAppOptions {
   /** What the node says of its disk; by itself the store of a test does not break. */

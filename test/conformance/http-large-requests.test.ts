@@ -1,7 +1,7 @@
 /** Requests that name very much: bounded, and served in turns, so that the neighbours hardly notice. */
 
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { limits } from '../../src/config/config.ts';
+import { limits } from '../../src/core/config/config.ts';
 import { startTestApp, type TestApp } from './http-app.ts';
 
 let app: TestApp;

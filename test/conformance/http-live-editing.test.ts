@@ -1,11 +1,11 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { WebSocket } from 'ws';
 import { Doc } from 'yjs';
-import { encodeYjsUpdateMessage } from '../../src/collaborate/editor-messages.ts';
-import type { LiveDocumentRegistryContext } from '../../src/collaborate/live-document-registry.ts';
-import { yjsDocToBodyFields } from '../../src/document/text/shared-text.ts';
-import { failure } from '../../src/errors/errors.ts';
-import { systemClock } from '../../src/runtime/system-clock.ts';
+import { yjsDocToBodyFields } from '../../src/core/document/text/shared-text.ts';
+import { failure } from '../../src/core/errors/errors.ts';
+import { systemClock } from '../../src/core/runtime/system-clock.ts';
+import { encodeYjsUpdateMessage } from '../../src/server/collaborate/editor-messages.ts';
+import type { LiveDocumentRegistryContext } from '../../src/server/collaborate/live-document-registry.ts';
 import { craftUpdate, times } from '../end-to-end/crafted-edits.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
 import { closeAll, open, openLiveDocuments, openTwo, type World, warnings } from './live-world.ts';

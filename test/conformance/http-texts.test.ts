@@ -3,7 +3,11 @@
 import { randomUUID } from 'node:crypto';
 import fc from 'fast-check';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { createEmptyYjsDoc, decodeStoredYjsState, yjsDocToBodyFields } from '../../src/document/text/shared-text.ts';
+import {
+  createEmptyYjsDoc,
+  decodeStoredYjsState,
+  yjsDocToBodyFields,
+} from '../../src/core/document/text/shared-text.ts';
 import { sizeOfRun } from '../cases.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
 import { closeAll, open, openLiveDocuments, openTwo, type World } from './live-world.ts';

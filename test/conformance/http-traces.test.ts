@@ -1,8 +1,8 @@
 /** Traces of real writes, over three nodes in this process. n1 leads. */
 
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import type { WriteTrace, WriteTraceEvent } from '../../src/core/traces/trace.ts';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';
-import type { WriteTrace, WriteTraceEvent } from '../../src/traces/core/trace.ts';
 import { ask } from '../end-to-end/single-leader-cluster.ts';
 import { waitUntil } from '../waiting.ts';
 

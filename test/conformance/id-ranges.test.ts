@@ -5,8 +5,8 @@
 
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { memoryStorage, openDevice } from '../../src/device/device.ts';
-import { compileSelector } from '../../src/query/selector.ts';
+import { compileSelector } from '../../src/core/query/selector.ts';
+import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { collect } from '../client/scene.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
 import { startTestApp, type TestApp } from './http-app.ts';

@@ -1,12 +1,12 @@
 /** A conflict that a rule can resolve does not wait for the next write, whatever has kept the node from resolving it. */
 
 import { afterEach, expect, it, vi } from 'vitest';
-import { Databases, type WritePathFactory } from '../../src/database/databases.ts';
-import { RaftDatabaseWritePath } from '../../src/log/writes/raft-log-write-path.ts';
-import { sha256Digest128 } from '../../src/runtime/digest.ts';
-import { systemRandom } from '../../src/runtime/system-random.ts';
-import { DatabaseKeyBuilder } from '../../src/store/keys.ts';
-import { createMemoryStore } from '../../src/store/memory-store.ts';
+import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
+import { systemRandom } from '../../src/core/runtime/system-random.ts';
+import { RaftDatabaseWritePath } from '../../src/replication/log/writes/raft-log-write-path.ts';
+import { Databases, type WritePathFactory } from '../../src/storage/database/databases.ts';
+import { DatabaseKeyBuilder } from '../../src/storage/store/keys.ts';
+import { createMemoryStore } from '../../src/storage/store/memory-store.ts';
 import { replicatedRevision } from '../support/memory-database.ts';
 import { retryUntilPassing } from '../support/peer-nodes.ts';
 import { closeClusterNodes, startClusterNode, waitForLeaderAmong } from '../support/single-leader-nodes.ts';

@@ -2,7 +2,7 @@
 
 import { expect, type TestContext, test, vi } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
-import { hasSequenceReached } from '../../src/replicator/sequences.ts';
+import { hasSequenceReached } from '../../src/replication/replicator/sequences.ts';
 import { alone, create, inRegions, openNodes, timeout, until } from './linked-nodes.ts';
 import { call, ok, openWorld } from './replication-world.ts';
 

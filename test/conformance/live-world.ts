@@ -1,14 +1,14 @@
 /** A node with live editing and the database `pages`, and editors for it. */
 
 import { expect } from 'vitest';
+import { systemClock } from '../../src/core/runtime/system-clock.ts';
+import { PeerInbox } from '../../src/replication/peers/inbox.ts';
+import { PeerRequestError } from '../../src/replication/peers/peer-link.ts';
 import {
   LiveDocumentRegistry,
   type LiveDocumentRegistryContext,
-} from '../../src/collaborate/live-document-registry.ts';
-import type { Databases } from '../../src/database/databases.ts';
-import { PeerInbox } from '../../src/peers/inbox.ts';
-import { PeerRequestError } from '../../src/peers/peer-link.ts';
-import { systemClock } from '../../src/runtime/system-clock.ts';
+} from '../../src/server/collaborate/live-document-registry.ts';
+import type { Databases } from '../../src/storage/database/databases.ts';
 import { type LiveEditor, type LiveEditorOptions, openEditor } from '../end-to-end/live-editors.ts';
 import { startTestApp, type TestApp, type TestAppOptions } from './http-app.ts';
 

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { limits } from '../../src/config/config.ts';
+import { limits } from '../../src/core/config/config.ts';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';
 import { ask } from './node-requests.ts';
 

@@ -3,11 +3,11 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { runBackupCommand } from '../../src/cli/backup.ts';
-import { runRestoreCommand } from '../../src/cli/restore.ts';
-import { runStatusCommand } from '../../src/cli/status.ts';
-import { runSwitchStrategyCommand } from '../../src/cli/switch.ts';
-import { findFreePorts } from '../../src/runtime/free-ports.ts';
+import { findFreePorts } from '../../src/core/runtime/free-ports.ts';
+import { runBackupCommand } from '../../src/tools/cli/backup.ts';
+import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
+import { runStatusCommand } from '../../src/tools/cli/status.ts';
+import { runSwitchStrategyCommand } from '../../src/tools/cli/switch.ts';
 import { call, eventually, ok, openWorld } from './replication-world.ts';
 
 async function run(command: typeof runStatusCommand, url: string, ...operands: string[]) {

@@ -1,9 +1,9 @@
 /** Nodes and whole regions are lost: what an operator is told, and what the remedies do to the others. */
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { runClusterMembershipCommand } from '../../src/cli/node.ts';
-import { runStatusCommand } from '../../src/cli/status.ts';
-import { packageVersion } from '../../src/runtime/version.ts';
+import { packageVersion } from '../../src/core/runtime/version.ts';
+import { runClusterMembershipCommand } from '../../src/tools/cli/node.ts';
+import { runStatusCommand } from '../../src/tools/cli/status.ts';
 import { freePorts } from '../ports.ts';
 import { call, eventually, ok, openWorld, type World } from './replication-world.ts';
 

@@ -2,13 +2,13 @@
 
 import { randomBytes } from 'node:crypto';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { Database } from '../../src/database/database.ts';
+import { systemClock } from '../../src/core/runtime/system-clock.ts';
+import { TimeLimitedSelector } from '../../src/core/selectors/time-limited-selector.ts';
+import type { ChangeSubscription } from '../../src/core/sync/change-batches.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
-import { systemClock } from '../../src/runtime/system-clock.ts';
-import { TimeLimitedSelector } from '../../src/selectors/time-limited-selector.ts';
-import { CommitNotifyingStore } from '../../src/store/commit-notifying-store.ts';
-import { SentDocumentCache } from '../../src/sync/broadcast/sent-documents.ts';
-import type { ChangeSubscription } from '../../src/sync/core/change-batches.ts';
+import { SentDocumentCache } from '../../src/server/sync/broadcast/sent-documents.ts';
+import { Database } from '../../src/storage/database/database.ts';
+import { CommitNotifyingStore } from '../../src/storage/store/commit-notifying-store.ts';
 import { testProvider } from '../../src/testing.ts';
 import { TestClock } from '../support/test-clock.ts';
 import { startTestApp } from './http-app.ts';

@@ -1,17 +1,17 @@
 /** A plain receiver of `_news`, and a device made of it that knows nothing but the protocol. */
 
-import { readResponseLines } from '../../src/client/response-lines.ts';
-import { sha256Digest128 } from '../../src/runtime/digest.ts';
+import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
 import type {
   ChangeBatch,
   ChangeSubscription,
   NewsLine,
   StreamCursor,
   StreamStartLine,
-} from '../../src/sync/core/change-batches.ts';
-import { type DocumentDelta, decodeDocumentDelta } from '../../src/sync/core/document-delta.ts';
-import { parseRevisionHistory, type SyncedDocument } from '../../src/sync/core/synced-document.ts';
-import { applyTextDelta } from '../../src/sync/core/text-delta.ts';
+} from '../../src/core/sync/change-batches.ts';
+import { type DocumentDelta, decodeDocumentDelta } from '../../src/core/sync/document-delta.ts';
+import { parseRevisionHistory, type SyncedDocument } from '../../src/core/sync/synced-document.ts';
+import { applyTextDelta } from '../../src/core/sync/text-delta.ts';
+import { readResponseLines } from '../../src/sdk/client/response-lines.ts';
 
 interface Address {
   fetch(path: string, init: RequestInit): Promise<Response>;

@@ -1,10 +1,10 @@
-/** What every object store must do, as src/objects/object-store.ts promises it. */
+/** What every object store must do, as src/storage/objects/object-store.ts promises it. */
 
 import { randomBytes } from 'node:crypto';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { checkConditionalWrites } from '../../src/objects/conditional-writes.ts';
-import { type ListedObject, type ObjectStore, objectBytesMax } from '../../src/objects/object-store.ts';
+import { checkConditionalWrites } from '../../src/storage/objects/conditional-writes.ts';
+import { type ListedObject, type ObjectStore, objectBytesMax } from '../../src/storage/objects/object-store.ts';
 
 export async function listAll(store: ObjectStore, prefix = '', after = ''): Promise<ListedObject[]> {
   const listed: ListedObject[] = [];

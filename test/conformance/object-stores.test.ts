@@ -6,12 +6,12 @@ import { Agent } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe } from 'vitest';
-import { createDirectoryObjectStore } from '../../src/objects/directory-object-store.ts';
-import { createMemoryObjectStore } from '../../src/objects/memory-object-store.ts';
-import { openObjectStore } from '../../src/objects/open-object-store.ts';
-import { toDnsLookupFunction } from '../../src/runtime/dns-lookups.ts';
-import { systemClock as clock } from '../../src/runtime/system-clock.ts';
-import { fsyncDirectory } from '../../src/store/data-directory.ts';
+import { toDnsLookupFunction } from '../../src/core/runtime/dns-lookups.ts';
+import { systemClock as clock } from '../../src/core/runtime/system-clock.ts';
+import { createDirectoryObjectStore } from '../../src/storage/objects/directory-object-store.ts';
+import { createMemoryObjectStore } from '../../src/storage/objects/memory-object-store.ts';
+import { openObjectStore } from '../../src/storage/objects/open-object-store.ts';
+import { fsyncDirectory } from '../../src/storage/store/data-directory.ts';
 import { type S3Mock, startS3Mock } from '../support/s3-mock.ts';
 import { testObjectStore } from './object-store-conformance.ts';
 

@@ -10,11 +10,11 @@ import { join } from 'node:path';
 import PouchDB from 'pouchdb';
 import memoryAdapter from 'pouchdb-adapter-memory';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { runBackupCommand } from '../../src/cli/backup.ts';
-import { runRestoreCommand } from '../../src/cli/restore.ts';
-import { connectReplicas } from '../../src/client/replicas.ts';
-import { replicationStrategyNames } from '../../src/config/strategies.ts';
+import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
+import { connectReplicas } from '../../src/sdk/client/replicas.ts';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';
+import { runBackupCommand } from '../../src/tools/cli/backup.ts';
+import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
 import { idsIn, LoneNode } from '../device/lone-node.ts';
 import { ask } from './node-requests.ts';
 

@@ -3,7 +3,7 @@
 import { setTimeout } from 'node:timers/promises';
 import { type TestContext, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { TercetError } from '../../src/errors/errors.ts';
+import { TercetError } from '../../src/core/errors/errors.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { freePorts } from '../ports.ts';
 import { call, eventually, ok, openWorld, type Reply } from './replication-world.ts';

@@ -2,7 +2,7 @@
 
 import { createHash, randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { replicationStrategyNames } from '../../src/config/strategies.ts';
+import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { openEditor } from '../end-to-end/live-editors.ts';
 import { freePorts } from '../ports.ts';

@@ -3,14 +3,14 @@
 import { createHmac, generateKeyPairSync, subtle } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { parseIdentityProviders } from '../../src/access/identity-providers.ts';
-import type { TokenLimits } from '../../src/access/jwt-claims.ts';
-import { JwtVerifier } from '../../src/access/jwt-verifier.ts';
-import { cloneKeyPairForSafeExport } from '../../src/access/key-pair.ts';
-import { readServeCommandOptions } from '../../src/cli/input/serve-options.ts';
-import { limits, type ProviderOptions } from '../../src/config/config.ts';
-import { TercetError } from '../../src/errors/errors.ts';
+import { limits, type ProviderOptions } from '../../src/core/config/config.ts';
+import { TercetError } from '../../src/core/errors/errors.ts';
 import { type OpenOptions, OptionsError, openNode } from '../../src/node.ts';
+import { parseIdentityProviders } from '../../src/server/access/identity-providers.ts';
+import type { TokenLimits } from '../../src/server/access/jwt-claims.ts';
+import { JwtVerifier } from '../../src/server/access/jwt-verifier.ts';
+import { cloneKeyPairForSafeExport } from '../../src/server/access/key-pair.ts';
+import { readServeCommandOptions } from '../../src/tools/cli/input/serve-options.ts';
 import { openIdentityProvider, type SigningKey, signed, signingKey } from '../identity-provider.ts';
 import { TestClock } from '../support/test-clock.ts';
 

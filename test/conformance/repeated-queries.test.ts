@@ -1,8 +1,8 @@
 /** A query outlasts the replacement of its replica. */
 
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { ReplicaChangesFeed } from '../../src/database/feed/replica-feed.ts';
 import { openNode } from '../../src/node.ts';
+import { ReplicaChangesFeed } from '../../src/storage/database/feed/replica-feed.ts';
 
 test.each([
   ['_find', { selector: { year: 1851 } }, { docs: [{ year: 1851 }] }],

@@ -6,8 +6,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { RevisionId } from '../../src/document/graph/revision.ts';
-import { looksLikeDerivedTombstone } from '../../src/document/graph/tree-projection.ts';
+import type { RevisionId } from '../../src/core/document/graph/revision.ts';
+import { looksLikeDerivedTombstone } from '../../src/core/document/graph/tree-projection.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { waitUntil } from '../waiting.ts';
 

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { DatabaseReplicationConfig, ReplicatedRevision } from '../../src/database/model.ts';
+import type { DatabaseReplicationConfig, ReplicatedRevision } from '../../src/storage/database/model.ts';
 import { leaderlessTestConfig, openTestDatabases, replicatedRevision } from '../support/memory-database.ts';
 import { TestClock } from '../support/test-clock.ts';
 

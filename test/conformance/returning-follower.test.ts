@@ -3,17 +3,17 @@
 import { randomUUID } from 'node:crypto';
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { afterEach, expect, test, vi } from 'vitest';
-import { Databases } from '../../src/database/databases.ts';
-import { clusterRaftGroupNumber, regionRaftGroupNumber } from '../../src/log/group/group-numbers.ts';
-import { raftLogKeyRange } from '../../src/log/group/log-storage.ts';
-import { raftGroupDefaults } from '../../src/log/group/settings.ts';
-import { SnapshotServer } from '../../src/log/state-transfer/snapshot-server.ts';
+import type { ClusterStatusResponse } from '../../src/core/overview/status-responses.ts';
+import { forEachConcurrently } from '../../src/core/runtime/bounded-concurrency.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
-import type { ClusterStatusResponse } from '../../src/overview/core/status-responses.ts';
-import { forEachConcurrently } from '../../src/runtime/bounded-concurrency.ts';
-import { createMemoryStore } from '../../src/store/memory-store.ts';
-import type { KeyValueStore } from '../../src/store/store.ts';
-import { nodePlatformOf, withNodePlatform } from '../../src/wiring/host-machine.ts';
+import { clusterRaftGroupNumber, regionRaftGroupNumber } from '../../src/replication/log/group/group-numbers.ts';
+import { raftLogKeyRange } from '../../src/replication/log/group/log-storage.ts';
+import { raftGroupDefaults } from '../../src/replication/log/group/settings.ts';
+import { SnapshotServer } from '../../src/replication/log/state-transfer/snapshot-server.ts';
+import { nodePlatformOf, withNodePlatform } from '../../src/server/wiring/host-machine.ts';
+import { Databases } from '../../src/storage/database/databases.ts';
+import { createMemoryStore } from '../../src/storage/store/memory-store.ts';
+import type { KeyValueStore } from '../../src/storage/store/store.ts';
 import { isLong, sizeOfRun } from '../cases.ts';
 import { freePorts } from '../ports.ts';
 

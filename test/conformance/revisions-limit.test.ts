@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { limits } from '../../src/config/config.ts';
+import { limits } from '../../src/core/config/config.ts';
 import { openTestCluster } from '../../src/testing.ts';
 import { call, eventually, ok } from './replication-world.ts';
 

@@ -1,10 +1,10 @@
 /** A thread that spends nearly all of its time in calls of LevelDB's addon, and never finishes that work. */
 
 import { workerData } from 'node:worker_threads';
-import { enableThreadSafepoints, runAllowingThreadTermination } from '../../src/runtime/safepoints.ts';
-import type { WorkerThreadData } from '../../src/runtime/thread.ts';
-import { serveThreadRequests } from '../../src/runtime/thread-server.ts';
-import { openIndexLevelDb } from '../../src/store/index-leveldb.ts';
+import { enableThreadSafepoints, runAllowingThreadTermination } from '../../src/core/runtime/safepoints.ts';
+import type { WorkerThreadData } from '../../src/core/runtime/thread.ts';
+import { serveThreadRequests } from '../../src/core/runtime/thread-server.ts';
+import { openIndexLevelDb } from '../../src/storage/store/index-leveldb.ts';
 
 export type Work = 'nothing' | 'reads' | 'reads between functions' | 'an endless function';
 

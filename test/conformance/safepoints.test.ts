@@ -4,8 +4,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { WorkerThread } from '../../src/runtime/thread.ts';
-import { openIndexLevelDb } from '../../src/store/index-leveldb.ts';
+import { WorkerThread } from '../../src/core/runtime/thread.ts';
+import { openIndexLevelDb } from '../../src/storage/store/index-leveldb.ts';
 import type { Work } from './safepoints-child.ts';
 
 test.each<Work>(['reads', 'reads between functions', 'an endless function'])(

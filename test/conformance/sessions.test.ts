@@ -2,8 +2,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, describe, test, vi } from 'vitest';
-import { Database } from '../../src/database/database.ts';
 import type { TercetNode } from '../../src/node.ts';
+import { Database } from '../../src/storage/database/database.ts';
 import { alone, create, inRegions, openNodes, timeout, until } from './linked-nodes.ts';
 import { ask } from './node-requests.ts';
 

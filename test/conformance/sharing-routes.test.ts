@@ -4,10 +4,10 @@
  */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { ReplicationStrategyName } from '../../src/config/strategies.ts';
-import type { EndpointsByMethod, HttpRouteTable } from '../../src/http/request/router.ts';
-import { httpRoutes } from '../../src/http/routes.ts';
+import type { ReplicationStrategyName } from '../../src/core/config/strategies.ts';
 import type { TercetNode } from '../../src/node.ts';
+import type { EndpointsByMethod, HttpRouteTable } from '../../src/server/http/request/router.ts';
+import { httpRoutes } from '../../src/server/http/routes.ts';
 import { casesOfRun } from '../cases.ts';
 import {
   markerWord,

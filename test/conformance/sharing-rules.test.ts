@@ -2,17 +2,17 @@
 
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { runBackupCommand } from '../../src/cli/backup.ts';
-import { runRestoreCommand } from '../../src/cli/restore.ts';
-import { connect, connectReplicas } from '../../src/client/client.ts';
-import { ClusterNode } from '../../src/cluster/cluster.ts';
-import { limits } from '../../src/config/config.ts';
-import { replicationStrategyNames } from '../../src/config/strategies.ts';
-import { Database } from '../../src/database/database.ts';
-import { failure } from '../../src/errors/errors.ts';
-import { DocumentIdLocks } from '../../src/log/writes/document-id-locks.ts';
-import { UserDatabaseProvisioner } from '../../src/per-user/user-database-provisioner.ts';
-import { DeletedAccountCleanup } from '../../src/sharing/deleted-account-cleanup.ts';
+import { limits } from '../../src/core/config/config.ts';
+import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
+import { failure } from '../../src/core/errors/errors.ts';
+import { ClusterNode } from '../../src/replication/cluster/cluster.ts';
+import { DocumentIdLocks } from '../../src/replication/log/writes/document-id-locks.ts';
+import { connect, connectReplicas } from '../../src/sdk/client/client.ts';
+import { UserDatabaseProvisioner } from '../../src/server/per-user/user-database-provisioner.ts';
+import { DeletedAccountCleanup } from '../../src/server/sharing/deleted-account-cleanup.ts';
+import { Database } from '../../src/storage/database/database.ts';
+import { runBackupCommand } from '../../src/tools/cli/backup.ts';
+import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
 import { openEditor } from '../end-to-end/live-editors.ts';
 import { eventually, openWorld } from './replication-world.ts';
 import { databaseName, openSharingWorld, type SharingWorld, sha256 } from './sharing-world.ts';

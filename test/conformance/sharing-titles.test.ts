@@ -2,11 +2,11 @@
 
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { runBackupCommand } from '../../src/cli/backup.ts';
-import { runRestoreCommand } from '../../src/cli/restore.ts';
-import { connect } from '../../src/client/client.ts';
-import { limits } from '../../src/config/config.ts';
-import { replicationStrategyNames } from '../../src/config/strategies.ts';
+import { limits } from '../../src/core/config/config.ts';
+import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
+import { connect } from '../../src/sdk/client/client.ts';
+import { runBackupCommand } from '../../src/tools/cli/backup.ts';
+import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
 import { runOn } from './backup-commands.ts';
 import { openWorld } from './replication-world.ts';
 import { openSharingWorld, type SharingWorld } from './sharing-world.ts';

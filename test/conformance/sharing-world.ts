@@ -3,7 +3,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { type ReplicationStrategyName, replicationStrategyNames } from '../../src/config/strategies.ts';
+import { type ReplicationStrategyName, replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import { type NodeOptions, openNode, type TercetNode } from '../../src/node.ts';
 import { testProvider } from '../../src/testing.ts';
 import { freePorts } from '../ports.ts';

@@ -1,11 +1,11 @@
 /** Status, metrics and a forced promotion name the databases that cannot be read or lack copies, and their remedies work. */
 
 import { type TestContext, test, vi } from 'vitest';
-import { runClusterMembershipCommand as changeNode } from '../../src/cli/node.ts';
-import { runStatusCommand } from '../../src/cli/status.ts';
-import { runSwitchStrategyCommand } from '../../src/cli/switch.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { openTestCluster } from '../../src/testing.ts';
+import { runClusterMembershipCommand as changeNode } from '../../src/tools/cli/node.ts';
+import { runStatusCommand } from '../../src/tools/cli/status.ts';
+import { runSwitchStrategyCommand } from '../../src/tools/cli/switch.ts';
 import { call, eventually, ok, openWorld } from './replication-world.ts';
 
 let lastCommand: Promise<unknown> = Promise.resolve();

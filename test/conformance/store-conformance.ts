@@ -1,4 +1,4 @@
-/** The promises of src/store/store.ts as one suite; every implementation runs it. */
+/** The promises of src/storage/store/store.ts as one suite; every implementation runs it. */
 
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
@@ -8,7 +8,7 @@ import type {
   StoreKeyRange,
   StoreOperation,
   StoreScanOptions,
-} from '../../src/store/store.ts';
+} from '../../src/storage/store/store.ts';
 
 /** One implementation under test, from an empty place. */
 export interface StoreHarness {

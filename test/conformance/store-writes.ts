@@ -6,10 +6,14 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ClassicLevel } from 'classic-level';
-import { TercetError } from '../../src/errors/errors.ts';
-import { openLevelDb } from '../../src/store/leveldb-open.ts';
-import { type LevelDbStore, type LevelDbStoreOptions, openLevelDbStore } from '../../src/store/leveldb-store.ts';
-import type { StoreOperation } from '../../src/store/store.ts';
+import { TercetError } from '../../src/core/errors/errors.ts';
+import { openLevelDb } from '../../src/storage/store/leveldb-open.ts';
+import {
+  type LevelDbStore,
+  type LevelDbStoreOptions,
+  openLevelDbStore,
+} from '../../src/storage/store/leveldb-store.ts';
+import type { StoreOperation } from '../../src/storage/store/store.ts';
 import { writeFormat1DataDirectory } from '../support/format-1-directories.ts';
 
 export const writtenKey = Buffer.from('key');

@@ -1,9 +1,9 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type LevelDbStore, openLevelDbStore } from '../../src/store/leveldb-store.ts';
-import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
-import type { KeyValueStore } from '../../src/store/store.ts';
+import { type LevelDbStore, openLevelDbStore } from '../../src/storage/store/leveldb-store.ts';
+import { createMemoryStore, type MemoryStore } from '../../src/storage/store/memory-store.ts';
+import type { KeyValueStore } from '../../src/storage/store/store.ts';
 import { describeStore } from './store-conformance.ts';
 
 describeStore('the memory store', async () => ({

@@ -1,7 +1,7 @@
 /** What a client may count on whatever the strategy of its database is. A strategy that comes later runs all of it. */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { replicationStrategyNames } from '../../src/config/strategies.ts';
+import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { freePorts } from '../ports.ts';
 import { call, contentOf, eventually, fillWithEverything, ok, openWorld } from './replication-world.ts';

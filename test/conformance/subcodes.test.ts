@@ -1,12 +1,15 @@
 /** Refusals that callers tell apart. Released callers search the sentences, so these stay. Today's callers read the subcode. */
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { replaceClusterNode } from '../../src/admin/cluster-members.ts';
-import { createRunningNodeClient } from '../../src/admin/running-node-client.ts';
-import { connect } from '../../src/client/client.ts';
-import { ClusterMembershipAdmin, type ClusterMembershipAdminContext } from '../../src/cluster/membership-admin.ts';
-import { createCliProgressReporter } from '../../src/reporting/progress.ts';
+import {
+  ClusterMembershipAdmin,
+  type ClusterMembershipAdminContext,
+} from '../../src/replication/cluster/membership-admin.ts';
+import { connect } from '../../src/sdk/client/client.ts';
 import { openTestCluster, testProvider } from '../../src/testing.ts';
+import { replaceClusterNode } from '../../src/tools/admin/cluster-members.ts';
+import { createRunningNodeClient } from '../../src/tools/admin/running-node-client.ts';
+import { createCliProgressReporter } from '../../src/tools/reporting/progress.ts';
 import { serve } from '../client/faulty-line.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
 

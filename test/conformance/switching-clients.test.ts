@@ -2,17 +2,17 @@
 
 import { request } from 'node:http';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { connect } from '../../src/client/client.ts';
-import { StrategySwitchCopier } from '../../src/cluster/switching/switch-copier.ts';
-import { Database } from '../../src/database/database.ts';
-import { isStrategySwitchedError, StrategySwitchWriteGate } from '../../src/database/write-gate.ts';
-import { memoryStorage, openDevice } from '../../src/device/device.ts';
+import { packageVersion } from '../../src/core/runtime/version.ts';
 import type { TercetNode } from '../../src/node.ts';
-import { PeerLink } from '../../src/peers/peer-link.ts';
-import { PerUserDatabases } from '../../src/per-user/per-user-databases.ts';
-import { packageVersion } from '../../src/runtime/version.ts';
-import { openLevelDbStore } from '../../src/store/leveldb-store.ts';
-import type { KeyValueStore } from '../../src/store/store.ts';
+import { StrategySwitchCopier } from '../../src/replication/cluster/switching/switch-copier.ts';
+import { PeerLink } from '../../src/replication/peers/peer-link.ts';
+import { connect } from '../../src/sdk/client/client.ts';
+import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
+import { PerUserDatabases } from '../../src/server/per-user/per-user-databases.ts';
+import { Database } from '../../src/storage/database/database.ts';
+import { isStrategySwitchedError, StrategySwitchWriteGate } from '../../src/storage/database/write-gate.ts';
+import { openLevelDbStore } from '../../src/storage/store/leveldb-store.ts';
+import type { KeyValueStore } from '../../src/storage/store/store.ts';
 import { openTestCluster } from '../../src/testing.ts';
 import { idsIn, LoneNode } from '../device/lone-node.ts';
 import { cuttable } from '../device/news-relay.ts';

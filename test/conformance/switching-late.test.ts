@@ -1,16 +1,16 @@
 /** Nodes that took no part in a switch: a node, a whole region and a deposed leader return, and a node joins with an empty disk. */
 
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
-import { Databases } from '../../src/database/databases.ts';
-import { failure } from '../../src/errors/errors.ts';
-import { messageBuffersOf } from '../../src/peers/peer-frames.ts';
-import { PeerLink } from '../../src/peers/peer-link.ts';
-import { sha256Digest128 } from '../../src/runtime/digest.ts';
-import { systemClock } from '../../src/runtime/system-clock.ts';
-import { systemRandom } from '../../src/runtime/system-random.ts';
-import { packageVersion } from '../../src/runtime/version.ts';
-import { RecoveredWriteReceiver } from '../../src/single-leader/recovery/recovered-write-receiver.ts';
-import { openLevelDbStore } from '../../src/store/leveldb-store.ts';
+import { failure } from '../../src/core/errors/errors.ts';
+import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
+import { systemClock } from '../../src/core/runtime/system-clock.ts';
+import { systemRandom } from '../../src/core/runtime/system-random.ts';
+import { packageVersion } from '../../src/core/runtime/version.ts';
+import { messageBuffersOf } from '../../src/replication/peers/peer-frames.ts';
+import { PeerLink } from '../../src/replication/peers/peer-link.ts';
+import { RecoveredWriteReceiver } from '../../src/replication/single-leader/recovery/recovered-write-receiver.ts';
+import { Databases } from '../../src/storage/database/databases.ts';
+import { openLevelDbStore } from '../../src/storage/store/leveldb-store.ts';
 import { skipUnlessLong } from '../cases.ts';
 import { freePorts } from '../ports.ts';
 import { writeDocument } from '../support/memory-database.ts';

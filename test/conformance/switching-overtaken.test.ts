@@ -7,8 +7,8 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { Agent, type ClientRequest, request } from 'node:http';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { AttachmentBlobStore } from '../../src/database/storage/blobs.ts';
-import { SessionConsistencyManager } from '../../src/sessions/session-consistency.ts';
+import { SessionConsistencyManager } from '../../src/server/sessions/session-consistency.ts';
+import { AttachmentBlobStore } from '../../src/storage/database/storage/blobs.ts';
 import { call, ok, openWorld } from './replication-world.ts';
 import { openCluster, switchTo } from './switching-world.ts';
 

@@ -5,32 +5,36 @@
 
 import { simpleDiffString } from 'lib0/diff';
 import type { XmlElement, XmlText } from 'yjs';
-import { SharedText, type TextMembers } from '../../src/device/text/text.ts';
 import {
   type DigestFunction,
   formatRevisionId,
   generationOf,
   type RevisionId,
-} from '../../src/document/graph/revision.ts';
+} from '../../src/core/document/graph/revision.ts';
 import {
   addRevision,
   emptyRevisionGraph,
   findRevisionGraphNode,
   type RevisionGraph,
-} from '../../src/document/graph/revision-graph.ts';
-import { addRevisionPath, derivedTombstonePathOf, revisionPathOf } from '../../src/document/graph/revision-path.ts';
-import { derivedTombstoneIdOf, revisionTreeLeavesOf } from '../../src/document/graph/tree-projection.ts';
-import type { JsonObject } from '../../src/document/json/json-values.ts';
+} from '../../src/core/document/graph/revision-graph.ts';
+import {
+  addRevisionPath,
+  derivedTombstonePathOf,
+  revisionPathOf,
+} from '../../src/core/document/graph/revision-path.ts';
+import { derivedTombstoneIdOf, revisionTreeLeavesOf } from '../../src/core/document/graph/tree-projection.ts';
+import type { JsonObject } from '../../src/core/document/json/json-values.ts';
 import {
   createEmptyYjsDoc,
   decodeStoredYjsState,
   mergeYjsDocInto,
   textFieldOfYjsDoc,
   yjsDocToBodyFields,
-} from '../../src/document/text/shared-text.ts';
-import { descendsFromTextMerge, digestWithTextMergeFlag } from '../../src/document/text/text-merge-flag.ts';
-import { textMergeFunctions } from '../../src/document/text/text-merge-rule.ts';
-import { sha256Digest128 as digest } from '../../src/runtime/digest.ts';
+} from '../../src/core/document/text/shared-text.ts';
+import { descendsFromTextMerge, digestWithTextMergeFlag } from '../../src/core/document/text/text-merge-flag.ts';
+import { textMergeFunctions } from '../../src/core/document/text/text-merge-rule.ts';
+import { sha256Digest128 as digest } from '../../src/core/runtime/digest.ts';
+import { SharedText, type TextMembers } from '../../src/sdk/device/text/text.ts';
 import { blocksOf, paragraph } from '../support/rich-texts.ts';
 
 /**

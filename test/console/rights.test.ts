@@ -2,7 +2,7 @@
 
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { databaseCreatorNameHashOf, sha256HexOfText } from '../../src/sharing/shared-database-names.ts';
+import { databaseCreatorNameHashOf, sha256HexOfText } from '../../src/server/sharing/shared-database-names.ts';
 import { launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { handsOn } from './hands.ts';
 import { openSite, type Site } from './site.ts';

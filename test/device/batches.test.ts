@@ -1,10 +1,15 @@
 /** A device that is up to date gets changes on its waiting connection, and makes a request only when it has a reason. */
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { Settings } from '../../src/client/client-types.ts';
-import { type DatabaseOptions, type DeviceStorage, memoryStorage, StorageFullError } from '../../src/device/device.ts';
-import { lazyDeviceFunctions } from '../../src/device/on-demand.ts';
 import { openNode } from '../../src/node.ts';
+import type { Settings } from '../../src/sdk/client/client-types.ts';
+import {
+  type DatabaseOptions,
+  type DeviceStorage,
+  memoryStorage,
+  StorageFullError,
+} from '../../src/sdk/device/device.ts';
+import { lazyDeviceFunctions } from '../../src/sdk/device/on-demand.ts';
 import { upTo } from '../client/scene.ts';
 import { idsIn, LoneNode } from './lone-node.ts';
 import { soon } from './ruled-world.ts';

@@ -1,9 +1,9 @@
 /** The client's cases against a device. The others are about deadlines, transactions, sessions and rights, which need a node. */
 
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
-import type { Database, Settings } from '../../src/client/client.ts';
-import { type Device, memoryStorage, openDevice } from '../../src/device/device.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
+import type { Database, Settings } from '../../src/sdk/client/client.ts';
+import { type Device, memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { cases } from '../client/cases.ts';
 import { type Fault, FaultyLine } from '../client/faulty-line.ts';
 import { admin, collect, type Item, Scene } from '../client/scene.ts';

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { memoryStorage, openDevice } from '../../src/device/device.ts';
+import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 
 it('a draft saves every 400 ms while a person types without a pause', async () => {
   const device = openDevice('http://localhost', {

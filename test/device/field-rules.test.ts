@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import { StorageFullError } from '../../src/device/ports/storage.ts';
+import { StorageFullError } from '../../src/sdk/device/ports/storage.ts';
 import { sizeOfRun } from '../cases.ts';
 import {
   type Card,

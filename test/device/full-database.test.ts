@@ -2,8 +2,8 @@
 
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
+import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { eventually, untilInRegions } from '../conformance/replication-world.ts';
 import { freePorts } from '../ports.ts';
 

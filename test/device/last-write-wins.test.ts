@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { memoryStorage, type Settings } from '../../src/device/device.ts';
+import { memoryStorage, type Settings } from '../../src/sdk/device/device.ts';
 import { admin, collect } from '../client/scene.ts';
 import { DeviceWorld, type Note, patch } from './world.ts';
 

@@ -2,7 +2,7 @@
 
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type DeviceDatabase, type DeviceStorage, memoryStorage, openDevice } from '../../src/device/device.ts';
+import { type DeviceDatabase, type DeviceStorage, memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { idsIn } from './lone-node.ts';
 
 type Notes = DeviceDatabase<{ n?: number }>;

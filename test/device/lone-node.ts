@@ -1,9 +1,9 @@
 /** One node in memory, and devices in memory whose requests a test can watch and disturb. */
 
 import { onTestFinished } from 'vitest';
-import { connect } from '../../src/client/client.ts';
-import { type DatabaseOptions, type DeviceOptions, memoryStorage, openDevice } from '../../src/device/device.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
+import { connect } from '../../src/sdk/client/client.ts';
+import { type DatabaseOptions, type DeviceOptions, memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { collect } from '../client/scene.ts';
 import { relayNews } from './news-relay.ts';
 import { type Note, ofDatabase } from './world.ts';

@@ -1,9 +1,9 @@
-/** The rule `merge` with real nodes, devices and PouchDB. src/document/merge has the tests of its law. */
+/** The rule `merge` with real nodes, devices and PouchDB. src/core/document/merge has the tests of its law. */
 
 import PouchDB from 'pouchdb';
 import memoryAdapter from 'pouchdb-adapter-memory';
 import { describe, expect, it } from 'vitest';
-import type { Database } from '../../src/client/client.ts';
+import type { Database } from '../../src/sdk/client/client.ts';
 import { admin, collect } from '../client/scene.ts';
 import { holdingNewsInPushes } from './news-relay.ts';
 import { DeviceWorld } from './world.ts';

@@ -14,7 +14,7 @@ async function outputOf({ beforeImport, calls }: { readonly beforeImport: string
     }`;
   const program = `
     import { register } from 'node:module';
-    import { memoryStorage, openDevice } from ${JSON.stringify(new URL('../../src/device/device.ts', import.meta.url))};
+    import { memoryStorage, openDevice } from ${JSON.stringify(new URL('../../src/sdk/device/device.ts', import.meta.url))};
     register(${JSON.stringify(`data:text/javascript,${encodeURIComponent(hook)}`)});
     const offline = () => Promise.reject(new TypeError('no network'));
     const device = openDevice('http://127.0.0.1', { storage: memoryStorage(), fetch: offline });

@@ -11,9 +11,9 @@
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import { connect, type Database } from '../../src/client/client.ts';
-import type { DatabaseOptions, DeviceDatabase, Settings } from '../../src/device/device.ts';
 import { openNode } from '../../src/node.ts';
+import { connect, type Database } from '../../src/sdk/client/client.ts';
+import type { DatabaseOptions, DeviceDatabase, Settings } from '../../src/sdk/device/device.ts';
 import { isLong, sizeOfRun } from '../cases.ts';
 import { collect } from '../client/scene.ts';
 import { LoneNode } from './lone-node.ts';

@@ -1,9 +1,9 @@
 /** A login that is missing for a moment holds a device up only for that moment. */
 
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { connect, type TercetClient } from '../../src/client/client.ts';
-import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import { openNode } from '../../src/node.ts';
+import { connect, type TercetClient } from '../../src/sdk/client/client.ts';
+import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { testProvider } from '../../src/testing.ts';
 import { admin } from '../client/scene.ts';
 import { idsIn, LoneNode } from './lone-node.ts';

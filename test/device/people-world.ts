@@ -2,10 +2,10 @@
 
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, expect, onTestFinished } from 'vitest';
-import { connect } from '../../src/client/client.ts';
-import { replicationStrategyNames } from '../../src/config/strategies.ts';
-import { type DeviceOptions, memoryStorage, openDevice, type SharedDatabase } from '../../src/device/device.ts';
+import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
+import { connect } from '../../src/sdk/client/client.ts';
+import { type DeviceOptions, memoryStorage, openDevice, type SharedDatabase } from '../../src/sdk/device/device.ts';
 import { testProvider } from '../../src/testing.ts';
 import { admin } from '../client/scene.ts';
 import { eventually } from '../conformance/replication-world.ts';

@@ -1,8 +1,8 @@
 /** An open text loses the words of a purged document, so that the next key does not store them again. */
 
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { SharedText } from '../../src/device/text/text.ts';
 import { openNode } from '../../src/node.ts';
+import { SharedText } from '../../src/sdk/device/text/text.ts';
 import { LoneNode } from './lone-node.ts';
 import type { Note } from './world.ts';
 

@@ -1,10 +1,10 @@
 /** What a device's push costs on the line, and that nobody notices a refused delta. */
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Database } from '../../src/database/database.ts';
-import { SharedText } from '../../src/device/text/text.ts';
+import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
 import { openNode } from '../../src/node.ts';
-import { sha256Digest128 } from '../../src/runtime/digest.ts';
+import { SharedText } from '../../src/sdk/device/text/text.ts';
+import type { Database } from '../../src/storage/database/database.ts';
 import { upTo } from '../client/scene.ts';
 import { LoneNode } from './lone-node.ts';
 import { type Note, patch } from './world.ts';

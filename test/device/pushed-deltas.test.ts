@@ -2,25 +2,25 @@
 
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Database } from '../../src/database/database.ts';
-import type { DeviceDocumentEntry, DeviceWriteContext } from '../../src/device/core/document-entry.ts';
-import { canonicalDocumentBodyOf } from '../../src/device/core/edits.ts';
-import { createFieldMerger } from '../../src/device/core/field-merger.ts';
-import { applyOwnEdit } from '../../src/device/core/own-edits.ts';
-import { applyPulledDocument } from '../../src/device/core/pulled-documents.ts';
-import { PushDeltaEncoder } from '../../src/device/core/push-deltas.ts';
+import type { RevisionId } from '../../src/core/document/graph/revision.ts';
+import { sha256Digest128 as digest } from '../../src/core/runtime/digest.ts';
+import { encodeRevisionDelta } from '../../src/core/sync/revision-delta.ts';
+import { parseRevisionHistory, removedSyncedDocument } from '../../src/core/sync/synced-document.ts';
+import { openNode, type TercetNode } from '../../src/node.ts';
+import type { DeviceDocumentEntry, DeviceWriteContext } from '../../src/sdk/device/core/document-entry.ts';
+import { canonicalDocumentBodyOf } from '../../src/sdk/device/core/edits.ts';
+import { createFieldMerger } from '../../src/sdk/device/core/field-merger.ts';
+import { applyOwnEdit } from '../../src/sdk/device/core/own-edits.ts';
+import { applyPulledDocument } from '../../src/sdk/device/core/pulled-documents.ts';
+import { PushDeltaEncoder } from '../../src/sdk/device/core/push-deltas.ts';
 import {
   applyPushAcknowledgement,
   buildDocumentPushOffer,
   type DocumentPushOffer,
-} from '../../src/device/core/push-offers.ts';
-import { buildPushRequestBody } from '../../src/device/sync/push-body.ts';
-import type { DeviceSyncContext } from '../../src/device/sync/sync-link.ts';
-import type { RevisionId } from '../../src/document/graph/revision.ts';
-import { openNode, type TercetNode } from '../../src/node.ts';
-import { sha256Digest128 as digest } from '../../src/runtime/digest.ts';
-import { encodeRevisionDelta } from '../../src/sync/core/revision-delta.ts';
-import { parseRevisionHistory, removedSyncedDocument } from '../../src/sync/core/synced-document.ts';
+} from '../../src/sdk/device/core/push-offers.ts';
+import { buildPushRequestBody } from '../../src/sdk/device/sync/push-body.ts';
+import type { DeviceSyncContext } from '../../src/sdk/device/sync/sync-link.ts';
+import type { Database } from '../../src/storage/database/database.ts';
 
 let node: TercetNode;
 let databases = 0;

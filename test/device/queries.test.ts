@@ -2,14 +2,14 @@
 
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { Doc, ListOptions, Query } from '../../src/client/client-types.ts';
-import { type DatabaseOptions, memoryStorage, openDevice } from '../../src/device/device.ts';
-import { parseFieldPath, valueAtFieldPath } from '../../src/document/json/field-paths.ts';
+import { parseFieldPath, valueAtFieldPath } from '../../src/core/document/json/field-paths.ts';
+import { compareCodeUnits } from '../../src/core/query/code-units.ts';
+import { compareCollated } from '../../src/core/query/collation.ts';
+import { compileSelectorCondition } from '../../src/core/query/conditions.ts';
+import { compileRegex } from '../../src/core/query/regex.ts';
 import { openNode } from '../../src/node.ts';
-import { compareCodeUnits } from '../../src/query/code-units.ts';
-import { compareCollated } from '../../src/query/collation.ts';
-import { compileSelectorCondition } from '../../src/query/conditions.ts';
-import { compileRegex } from '../../src/query/regex.ts';
+import type { Doc, ListOptions, Query } from '../../src/sdk/client/client-types.ts';
+import { type DatabaseOptions, memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { sizeOfRun } from '../cases.ts';
 import { collect, upTo } from '../client/scene.ts';
 

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { DeviceReplica } from '../../src/device/storage/device-replica.ts';
+import { DeviceReplica } from '../../src/sdk/device/storage/device-replica.ts';
 import { sizeOfRun } from '../cases.ts';
 import { knownDefect } from '../support/known-defect.ts';
 import { LoneNode } from './lone-node.ts';

@@ -1,9 +1,9 @@
 /** A device moves to another node. It says `synced` only when that node has what it shows, and takes slow copying for no loss. */
 
 import { describe, expect, it, type TestContext, vi } from 'vitest';
-import { Database } from '../../src/database/database.ts';
-import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import type { TercetNode } from '../../src/node.ts';
+import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
+import { Database } from '../../src/storage/database/database.ts';
 import { casesOfRun } from '../cases.ts';
 import { alone, inRegions, openNodes, timeout, until } from '../conformance/linked-nodes.ts';
 import { ask } from '../conformance/node-requests.ts';

@@ -2,9 +2,9 @@
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { connect } from '../../src/client/client.ts';
-import { replicationStrategyNames } from '../../src/config/strategies.ts';
-import { ConflictError, NoAnswerError } from '../../src/device/device.ts';
+import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
+import { connect } from '../../src/sdk/client/client.ts';
+import { ConflictError, NoAnswerError } from '../../src/sdk/device/device.ts';
 import { casesOfRun } from '../cases.ts';
 import { admin, collect, upTo } from '../client/scene.ts';
 import { idsIn } from './lone-node.ts';

@@ -33,7 +33,7 @@ it.for(Object.keys(bundlers))(
     const directory = mkdtempSync(join(tmpdir(), 'tercet-size-'));
     onTestFinished(() => rmSync(directory, { recursive: true }));
     const [program, site] = [join(directory, 'app.js'), join(directory, 'site')];
-    const device = JSON.stringify(join(root, 'src/device/device.ts'));
+    const device = JSON.stringify(join(root, 'src/sdk/device/device.ts'));
     writeFileSync(program, `import { openDevice } from ${device}; globalThis.tercet = openDevice('/');`);
     await bundlers[name]!(program, site);
     const first = new Set(['app.js']);

@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import sqlite from 'node-sqlite3-wasm';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { openDevice, StorageFullError, StorageLostError, sqliteStorage } from '../../src/device/device.ts';
 import { openNode } from '../../src/node.ts';
+import { openDevice, StorageFullError, StorageLostError, sqliteStorage } from '../../src/sdk/device/device.ts';
 import { pageBundle } from '../client/page-bundle.ts';
 import { filesHaving } from '../support/file-search.ts';
 import { idsIn, LoneNode } from './lone-node.ts';
@@ -223,6 +223,6 @@ it('decides no write on old data when two devices share a file', async () => {
 });
 
 it('is no part of a page that does not use it', () => {
-  const program = "import { openDevice } from './src/device/device.ts'; openDevice('/');";
+  const program = "import { openDevice } from './src/sdk/device/device.ts'; openDevice('/');";
   expect(pageBundle(program, { minify: true, external: ['*/text-rule.ts'] })).not.toMatch(/tercet_pages|PRAGMA/);
 });

@@ -1,7 +1,7 @@
 /** A person goes on saving from a dialog whose document a node has refused, or while Yjs fails to load. */
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { DeviceReplica } from '../../src/device/storage/device-replica.ts';
+import { DeviceReplica } from '../../src/sdk/device/storage/device-replica.ts';
 import { LoneNode } from './lone-node.ts';
 import { type Note, patch } from './world.ts';
 

@@ -1,8 +1,8 @@
 /** One bad thing delays no other edit, and has a name. An app can leave a database. */
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { type DeviceStorage, memoryStorage, openDevice, StorageFullError } from '../../src/device/device.ts';
 import { openNode } from '../../src/node.ts';
+import { type DeviceStorage, memoryStorage, openDevice, StorageFullError } from '../../src/sdk/device/device.ts';
 import { collect, upTo } from '../client/scene.ts';
 import { idsIn, LoneNode } from './lone-node.ts';
 import { type Note, patch } from './world.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { memoryStorage } from '../../src/device/device.ts';
+import { memoryStorage } from '../../src/sdk/device/device.ts';
 import { sizeOfRun } from '../cases.ts';
 import { admin, collect, upTo } from '../client/scene.ts';
 import { cuttable } from './news-relay.ts';

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { memoryStorage, NoAnswerError, type SharedDatabase } from '../../src/device/device.ts';
+import { memoryStorage, NoAnswerError, type SharedDatabase } from '../../src/sdk/device/device.ts';
 import { gate, newcomer, PeopleWorld } from './people-world.ts';
 
 const world = new PeopleWorld([undefined]);

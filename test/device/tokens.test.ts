@@ -1,8 +1,8 @@
 /** A device whose person signs in with an identity provider. */
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { replicationStrategyNames } from '../../src/config/strategies.ts';
-import { memoryStorage, NoAnswerError, openDevice } from '../../src/device/device.ts';
+import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
+import { memoryStorage, NoAnswerError, openDevice } from '../../src/sdk/device/device.ts';
 import { casesOfRun } from '../cases.ts';
 import { idsIn } from './lone-node.ts';
 import { endedToken, layouts, newcomer, PeopleWorld, tokenFor } from './people-world.ts';

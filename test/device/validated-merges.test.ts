@@ -5,23 +5,23 @@
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Settings } from '../../src/client/client.ts';
-import type { DeviceDocumentEntry, DeviceWriteContext } from '../../src/device/core/document-entry.ts';
-import { canonicalDocumentBodyOf } from '../../src/device/core/edits.ts';
-import { createFieldMerger } from '../../src/device/core/field-merger.ts';
-import { applyOwnEdit } from '../../src/device/core/own-edits.ts';
-import { applyPulledDocument } from '../../src/device/core/pulled-documents.ts';
+import { deriveRevisionId, type RevisionId } from '../../src/core/document/graph/revision.ts';
+import { derivedTombstoneIdOf } from '../../src/core/document/graph/tree-projection.ts';
+import type { FieldRules } from '../../src/core/document/merge/field-rules.ts';
+import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
+import type { Settings } from '../../src/sdk/client/client.ts';
+import type { DeviceDocumentEntry, DeviceWriteContext } from '../../src/sdk/device/core/document-entry.ts';
+import { canonicalDocumentBodyOf } from '../../src/sdk/device/core/edits.ts';
+import { createFieldMerger } from '../../src/sdk/device/core/field-merger.ts';
+import { applyOwnEdit } from '../../src/sdk/device/core/own-edits.ts';
+import { applyPulledDocument } from '../../src/sdk/device/core/pulled-documents.ts';
 import {
   applyPushAcknowledgement,
   applyPushRefusal,
   buildDocumentPushOffer,
   type DocumentPushOfferRevision,
-} from '../../src/device/core/push-offers.ts';
-import { withdrawRefusedMerges } from '../../src/device/core/refused-merges.ts';
-import { deriveRevisionId, type RevisionId } from '../../src/document/graph/revision.ts';
-import { derivedTombstoneIdOf } from '../../src/document/graph/tree-projection.ts';
-import type { FieldRules } from '../../src/document/merge/field-rules.ts';
-import { sha256Digest128 } from '../../src/runtime/digest.ts';
+} from '../../src/sdk/device/core/push-offers.ts';
+import { withdrawRefusedMerges } from '../../src/sdk/device/core/refused-merges.ts';
 import { isLong, sizeOfRun } from '../cases.ts';
 import { admin, collect } from '../client/scene.ts';
 import { holdingNewsInPushes } from './news-relay.ts';

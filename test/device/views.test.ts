@@ -1,8 +1,8 @@
 /** A program calls a device's `database` several times with one name. */
 
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type Schema, SchemaError } from '../../src/client/client.ts';
 import { openNode } from '../../src/node.ts';
+import { type Schema, SchemaError } from '../../src/sdk/client/client.ts';
 import { collect } from '../client/scene.ts';
 import { idsIn, LoneNode } from './lone-node.ts';
 import type { Note } from './world.ts';

@@ -8,7 +8,7 @@ import {
   memoryStorage,
   openDevice,
   type Settings,
-} from '../../src/device/device.ts';
+} from '../../src/sdk/device/device.ts';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';
 import { admin, Scene } from '../client/scene.ts';
 import { cuttable } from './news-relay.ts';

@@ -2,8 +2,8 @@
 
 import { readdir } from 'node:fs/promises';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../src/client/client.ts';
-import { memoryStorage, openDevice } from '../../src/device/device.ts';
+import { connect } from '../../src/sdk/client/client.ts';
+import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { collect } from '../client/scene.ts';
 import { openHarness } from './harness.ts';
 

@@ -75,9 +75,11 @@ export function releasedMain(version: string): string | undefined {
 /** The module with the device or the client of a release, like {@link releasedMain}. */
 export function releasedLibrary(version: string, name: 'client' | 'device'): string | undefined {
   const file = `${name}.js`;
-  const directory = buildRelease(version, `-${name}`, (tree) =>
-    bundle({ entryPoints: [join(tree, 'src', name, `${name}.ts`)], outfile: join(tree, file), format: 'esm' }),
-  );
+  const directory = buildRelease(version, `-${name}`, (tree) => {
+    const { exports } = JSON.parse(readFileSync(join(tree, 'package.json'), 'utf8'));
+    const source = exports[`./${name}`].default.replace(/^\.\/dist\/(.*)js$/, '$1ts');
+    bundle({ entryPoints: [join(tree, source)], outfile: join(tree, file), format: 'esm' });
+  });
   return directory && join(directory, file);
 }
 

@@ -1,7 +1,7 @@
 /** Buyers and workers while real processes die. A long run kills the leader in ten sales. */
 
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { connect } from '../../src/client/client.ts';
+import { connect } from '../../src/sdk/client/client.ts';
 import { sizeOfRun } from '../cases.ts';
 import { collect, upTo } from '../client/scene.ts';
 import { openHarness, type TestNode } from './harness.ts';

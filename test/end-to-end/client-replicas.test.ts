@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { connect, connectReplicas, QuorumError, RequestError } from '../../src/client/client.ts';
+import { connect, connectReplicas, QuorumError, RequestError } from '../../src/sdk/client/client.ts';
 import { waitUntil } from '../waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { createLeaderless } from './leaderless-cluster.ts';

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { connect, ExactNumber, RequestError, type TercetClient } from '../../src/client/client.ts';
+import { connect, ExactNumber, RequestError, type TercetClient } from '../../src/sdk/client/client.ts';
 import { openHarness, type TestNode } from './harness.ts';
 
 const harness = openHarness();

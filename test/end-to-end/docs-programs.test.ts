@@ -51,8 +51,8 @@ function prepared(program: string): string {
     ...nodes.map(({ url }, index) => [`http://10.0.0.${index + 1}:5984`, url] as const),
   ]);
   const local = program
-    .replaceAll("from 'tercet/client'", "from '../../../src/client/client.ts'")
-    .replaceAll("from 'tercet/device'", "from '../../../src/device/device.ts'")
+    .replaceAll("from 'tercet/client'", "from '../../../src/sdk/client/client.ts'")
+    .replaceAll("from 'tercet/device'", "from '../../../src/sdk/device/device.ts'")
     .replaceAll("from 'tercet/testing'", "from '../../../src/testing.ts'")
     .replaceAll("from 'tercet'", "from '../../../src/node.ts'");
   return [...urls].reduce((text, [shown, url]) => text.replaceAll(shown, url), local);

@@ -2,7 +2,7 @@
 
 import { pathToFileURL } from 'node:url';
 import { describe, expect, it, type TestContext } from 'vitest';
-import type { openDevice } from '../../src/device/device.ts';
+import type { openDevice } from '../../src/sdk/device/device.ts';
 import { isLong } from '../cases.ts';
 import { fields, noNetwork, RuledWorld, shownBy, soon, strategies, vote } from '../device/ruled-world.ts';
 import { releasedLibrary } from './build.ts';

@@ -1,8 +1,8 @@
 /** Devices that take turns to edit a large document, and live feeds that watch it. Tests of proxies and of releases use them. */
 
 import { expect, onTestFinished } from 'vitest';
-import { connect } from '../../src/client/client.ts';
-import { memoryStorage, openDevice } from '../../src/device/device.ts';
+import { connect } from '../../src/sdk/client/client.ts';
+import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { Traffic } from '../traffic.ts';
 
 export interface Member {

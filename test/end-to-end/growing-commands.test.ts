@@ -7,7 +7,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../src/client/client.ts';
+import { connect } from '../../src/sdk/client/client.ts';
 import { freePorts } from '../ports.ts';
 import { startS3Mock } from '../support/s3-mock.ts';
 import { waitUntil } from '../waiting.ts';

@@ -4,7 +4,7 @@ import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { parseAllDocuments } from 'yaml';
-import { connect } from '../../src/client/client.ts';
+import { connect } from '../../src/sdk/client/client.ts';
 import { freePorts } from '../ports.ts';
 import { type S3Mock, startS3Mock } from '../support/s3-mock.ts';
 import { waitUntil } from '../waiting.ts';

@@ -1,7 +1,7 @@
 /** A cluster that grew under the release 0.4.0, and kept one copy of a leaderless database, gets the others when an upgraded node leads. */
 
 import { afterEach, expect, test } from 'vitest';
-import { packageVersion } from '../../src/runtime/version.ts';
+import { packageVersion } from '../../src/core/runtime/version.ts';
 import { waitUntil } from '../waiting.ts';
 import { builtMain, releasedMain } from './build.ts';
 import { openHarness, type TestNode } from './harness.ts';

@@ -5,9 +5,9 @@
 
 import { rm } from 'node:fs/promises';
 import { afterEach, expect, onTestFinished, type TestFunction, test } from 'vitest';
-import { englishClusterHealthTexts } from '../../src/overview/core/health-messages.ts';
-import { type ClusterHealthSummary, summarizeClusterHealth } from '../../src/overview/core/health-summary.ts';
-import type { ClusterOverview } from '../../src/overview/core/overview.ts';
+import { englishClusterHealthTexts } from '../../src/core/overview/health-messages.ts';
+import { type ClusterHealthSummary, summarizeClusterHealth } from '../../src/core/overview/health-summary.ts';
+import type { ClusterOverview } from '../../src/core/overview/overview.ts';
 import { isLong, onlyInLongRuns } from '../cases.ts';
 import { freePorts } from '../ports.ts';
 import { startCuttableCluster } from './cuttable-network.ts';

@@ -1,7 +1,7 @@
 /** What a client sends costs that client time, and nobody else a leader. */
 
 import { afterAll, expect, test } from 'vitest';
-import { limits } from '../../src/config/config.ts';
+import { limits } from '../../src/core/config/config.ts';
 import { openHarness } from './harness.ts';
 import { agreedLeader, createLedger } from './single-leader-cluster.ts';
 

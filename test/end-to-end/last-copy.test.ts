@@ -5,7 +5,7 @@ import { writeFile } from 'node:fs/promises';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { limits } from '../../src/config/config.ts';
+import { limits } from '../../src/core/config/config.ts';
 import { waitUntil } from '../waiting.ts';
 import { openHarness } from './harness.ts';
 import { ask, createDatabase, untilStatus } from './single-leader-cluster.ts';

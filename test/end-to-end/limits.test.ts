@@ -11,7 +11,7 @@ import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { limits } from '../../src/config/config.ts';
+import { limits } from '../../src/core/config/config.ts';
 import { isLong, skipUnlessLong } from '../cases.ts';
 import { freePorts } from '../ports.ts';
 import { waitUntil } from '../waiting.ts';

@@ -2,8 +2,8 @@
 
 import { pathToFileURL } from 'node:url';
 import { afterAll, expect, test } from 'vitest';
-import { connect } from '../../src/client/client.ts';
-import { memoryStorage, openDevice } from '../../src/device/device.ts';
+import { connect } from '../../src/sdk/client/client.ts';
+import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { freePorts } from '../ports.ts';
 import { waitUntil } from '../waiting.ts';
 import { builtMain, releasedLibrary, releasedMain } from './build.ts';

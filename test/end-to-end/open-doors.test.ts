@@ -2,9 +2,9 @@
 
 import { inspect } from 'node:util';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
-import { connect, connectReplicas } from '../../src/client/client.ts';
-import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import { type OpenOptions, OptionsError, openNode } from '../../src/node.ts';
+import { connect, connectReplicas } from '../../src/sdk/client/client.ts';
+import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { openHarness } from './harness.ts';
 
 const harness = openHarness();

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:https';
 import Provider from 'oidc-provider';
 import { expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../src/client/client.ts';
+import { connect } from '../../src/sdk/client/client.ts';
 import { createAuthority } from '../certificates.ts';
 import { type SigningKey, signingKey } from '../identity-provider.ts';
 import { freePorts } from '../ports.ts';

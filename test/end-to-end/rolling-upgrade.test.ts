@@ -10,8 +10,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, type TestContext, test, vi } from 'vitest';
-import { connect } from '../../src/client/client.ts';
-import { packageVersion } from '../../src/runtime/version.ts';
+import { packageVersion } from '../../src/core/runtime/version.ts';
+import { connect } from '../../src/sdk/client/client.ts';
 import { casesOfRun } from '../cases.ts';
 import { freePorts } from '../ports.ts';
 import { waitUntil } from '../waiting.ts';

@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import { replicationStrategyNames } from '../../src/config/strategies.ts';
+import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import { testProvider } from '../../src/testing.ts';
 import { sizeOfRun } from '../cases.ts';
 import { databaseName, sha256 } from '../conformance/sharing-world.ts';

@@ -1,6 +1,6 @@
 /** What tests of single-leader databases ask of a running cluster, and what must be true of it in the end. */
 
-import { leaderWaitTimeoutMs } from '../../src/config/config.ts';
+import { leaderWaitTimeoutMs } from '../../src/core/config/config.ts';
 import { waitUntil } from '../waiting.ts';
 import type { TestNode } from './harness.ts';
 

@@ -1,7 +1,7 @@
 /** Numbered batches of three entries each, so that a half of one would show. */
 
 import { randomBytes } from 'node:crypto';
-import type { KeyValueStore, StoreOperation } from '../../src/store/store.ts';
+import type { KeyValueStore, StoreOperation } from '../../src/storage/store/store.ts';
 
 const parts = ['a', 'b', 'c'] as const;
 

@@ -7,8 +7,8 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { TercetError } from '../../src/errors/errors.ts';
-import { openLevelDbStore } from '../../src/store/leveldb-store.ts';
+import { TercetError } from '../../src/core/errors/errors.ts';
+import { openLevelDbStore } from '../../src/storage/store/leveldb-store.ts';
 import { batchOf } from './store-faults-batches.ts';
 
 const [directory] = process.argv.slice(2);

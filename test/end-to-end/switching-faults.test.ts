@@ -9,7 +9,7 @@
 import { request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { replicationStrategyNames } from '../../src/config/strategies.ts';
+import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import { isLong } from '../cases.ts';
 import { waitUntil } from '../waiting.ts';
 import { type CuttableCluster, startCuttableCluster } from './cuttable-network.ts';

@@ -8,7 +8,7 @@ import { connect } from 'node:tls';
 import PouchDB from 'pouchdb';
 import memoryAdapter from 'pouchdb-adapter-memory';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { leaderWaitTimeoutMs } from '../../src/config/config.ts';
+import { leaderWaitTimeoutMs } from '../../src/core/config/config.ts';
 import { skipUnlessLong } from '../cases.ts';
 import { type Authority, createAuthority } from '../certificates.ts';
 import { freePorts } from '../ports.ts';

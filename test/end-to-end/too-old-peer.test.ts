@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { signPeerRequest } from '../../src/access/peer-proof.ts';
-import { peerAuthProofHeader } from '../../src/runtime/peer-proof-headers.ts';
+import { peerAuthProofHeader } from '../../src/core/runtime/peer-proof-headers.ts';
+import { signPeerRequest } from '../../src/server/access/peer-proof.ts';
 import { freePorts } from '../ports.ts';
 import { openHarness } from './harness.ts';
 

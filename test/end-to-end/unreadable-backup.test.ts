@@ -3,7 +3,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { RevisionId } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/core/document/graph/revision.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { openHarness } from './harness.ts';
 

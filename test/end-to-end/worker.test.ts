@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../src/client/client.ts';
+import { connect } from '../../src/sdk/client/client.ts';
 import { openTestCluster } from '../../src/testing.ts';
 import { waitUntil } from '../waiting.ts';
 import { bundle, root } from './build.ts';
@@ -28,7 +28,7 @@ test('a killed worker goes on at another node, skips nothing, and repeats at mos
   const [, program = ''] = /^```ts\n([\s\S]*?)^```/m.exec(readFileSync(join(root, 'docs/apps/workers.md'), 'utf8'))!;
   const startWorker = async (url: string) => {
     const main = join(await harness.temporaryDirectory(), 'worker.mjs');
-    const contents = program.replace(/'tercet\/(\w+)'/g, "'./src/$1/$1.ts'").replace('http://127.0.0.1:5984', url);
+    const contents = program.replace(/'tercet\/(\w+)'/g, "'./src/sdk/$1/$1.ts'").replace('http://127.0.0.1:5984', url);
     bundle({ stdin: { contents, resolveDir: root, loader: 'ts' }, outfile: main, format: 'esm' });
     return harness.run([], { main });
   };

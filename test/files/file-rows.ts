@@ -1,7 +1,7 @@
-import { nodeJsImportDecodersAndDigest } from '../../src/cli/input/import-platform.ts';
-import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
-import { openImportFile } from '../../src/files/import-file.ts';
-import { ImportExportError, type ImportFileOptions } from '../../src/files/rows.ts';
+import { stringifyLosslessJson } from '../../src/core/document/json/lossless-json.ts';
+import { nodeJsImportDecodersAndDigest } from '../../src/tools/cli/input/import-platform.ts';
+import { openImportFile } from '../../src/tools/files/import-file.ts';
+import { ImportExportError, type ImportFileOptions } from '../../src/tools/files/rows.ts';
 
 /** The bytes in chunks of these lengths, over and over. */
 export async function* inChunks(file: string | Uint8Array, lengths: readonly number[] = [65_536]) {

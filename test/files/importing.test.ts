@@ -1,15 +1,15 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { jsonPosterForDatabase } from '../../src/admin/database-requests.ts';
-import { createRunningNodeClient, type RunningNodeClient } from '../../src/admin/running-node-client.ts';
-import { ExactNumber } from '../../src/document/json/exact-number.ts';
-import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
-import { type ExportOptions, exportDocuments } from '../../src/files/export-documents.ts';
-import { openImportFile } from '../../src/files/import-file.ts';
-import { type ImportOptions, importRows } from '../../src/files/import-rows.ts';
-import type { ImportFileOptions } from '../../src/files/rows.ts';
-import type { PostJsonToDatabase } from '../../src/files/stored-documents.ts';
+import { ExactNumber } from '../../src/core/document/json/exact-number.ts';
+import { stringifyLosslessJson } from '../../src/core/document/json/lossless-json.ts';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';
+import { jsonPosterForDatabase } from '../../src/tools/admin/database-requests.ts';
+import { createRunningNodeClient, type RunningNodeClient } from '../../src/tools/admin/running-node-client.ts';
+import { type ExportOptions, exportDocuments } from '../../src/tools/files/export-documents.ts';
+import { openImportFile } from '../../src/tools/files/import-file.ts';
+import { type ImportOptions, importRows } from '../../src/tools/files/import-rows.ts';
+import type { ImportFileOptions } from '../../src/tools/files/rows.ts';
+import type { PostJsonToDatabase } from '../../src/tools/files/stored-documents.ts';
 import { inChunks } from './file-rows.ts';
 
 let cluster: TestCluster;

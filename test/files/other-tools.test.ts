@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { ImportFileOptions } from '../../src/files/rows.ts';
+import type { ImportFileOptions } from '../../src/tools/files/rows.ts';
 import { read } from './file-rows.ts';
 
 const person = fc.record(

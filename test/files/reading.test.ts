@@ -2,11 +2,11 @@ import { gzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import iconv from 'iconv-lite';
 import { describe, expect, it } from 'vitest';
-import { formatCsvCell, unescapeCsvCell } from '../../src/files/csv-cells.ts';
-import { openImportFile } from '../../src/files/import-file.ts';
-import { createContentHashIdGenerator, createDuplicateIdDetector } from '../../src/files/row-documents.ts';
-import type { ImportFileOptions } from '../../src/files/rows.ts';
-import { sha256Digest128 } from '../../src/runtime/digest.ts';
+import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
+import { formatCsvCell, unescapeCsvCell } from '../../src/tools/files/csv-cells.ts';
+import { openImportFile } from '../../src/tools/files/import-file.ts';
+import { createContentHashIdGenerator, createDuplicateIdDetector } from '../../src/tools/files/row-documents.ts';
+import type { ImportFileOptions } from '../../src/tools/files/rows.ts';
 import { read } from './file-rows.ts';
 
 const saving = fc.record({

@@ -4,7 +4,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
-import { parseMultipartBoundary, readMultipart } from '../../src/http/input/multipart-reader.ts';
+import { parseMultipartBoundary, readMultipart } from '../../src/server/http/input/multipart-reader.ts';
 import { type Reply, startTestApp, type TestApp } from '../conformance/http-app.ts';
 
 describe.for([{ hasBucket: false }, { hasBucket: true }])('with a bucket: $hasBucket', (options) => {

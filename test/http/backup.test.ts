@@ -1,7 +1,7 @@
 /** `GET /_backup`, beside what else happens on the node. */
 
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { failure } from '../../src/errors/errors.ts';
+import { failure } from '../../src/core/errors/errors.ts';
 import { startTestApp, type TestApp } from '../conformance/http-app.ts';
 
 let app: TestApp;

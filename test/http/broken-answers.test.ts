@@ -1,9 +1,9 @@
 /** Answers that cannot be given as they were meant: a client hears of it at once, and is never left waiting. */
 
 import { afterEach, expect, test } from 'vitest';
-import { failure } from '../../src/errors/errors.ts';
-import { defaultCorsSettings } from '../../src/http/exchange/cors.ts';
-import type { CorsSettings } from '../../src/services/node-services.ts';
+import { failure } from '../../src/core/errors/errors.ts';
+import type { CorsSettings } from '../../src/replication/services/node-services.ts';
+import { defaultCorsSettings } from '../../src/server/http/exchange/cors.ts';
 import { startTestApp, type TestApp } from '../conformance/http-app.ts';
 
 let app: TestApp | undefined;

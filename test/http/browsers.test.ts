@@ -2,7 +2,7 @@
 
 import { type IncomingMessage, request as send } from 'node:http';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { corsSettingsForOrigins } from '../../src/http/exchange/cors.ts';
+import { corsSettingsForOrigins } from '../../src/server/http/exchange/cors.ts';
 import { startTestApp, type TestApp } from '../conformance/http-app.ts';
 
 const foreign = 'https://evil.example';

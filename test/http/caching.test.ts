@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { corsSettingsForOrigins } from '../../src/http/exchange/cors.ts';
+import { corsSettingsForOrigins } from '../../src/server/http/exchange/cors.ts';
 import { type FakeNode, startFakeNode } from '../conformance/fake-cluster.ts';
 import { sourceFiles } from '../source-files.ts';
 
@@ -109,5 +109,5 @@ test('one file names the headers for caches and compressors', () => {
   const product = sourceFiles('src/').filter((path) => !path.endsWith('.test.ts'));
   const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
   const naming = product.filter((path) => /['`](Cache-Control|X-Accel-)/.test(read(path)));
-  expect(naming).toEqual(['src/runtime/cache-control.ts']);
+  expect(naming).toEqual(['src/core/runtime/cache-control.ts']);
 });

@@ -4,8 +4,8 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { performance } from 'node:perf_hooks';
 import { setImmediate } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
-import { leaderWaitTimeoutMs } from '../../src/config/config.ts';
-import type { LeaderLocation } from '../../src/services/node-services.ts';
+import { leaderWaitTimeoutMs } from '../../src/core/config/config.ts';
+import type { LeaderLocation } from '../../src/replication/services/node-services.ts';
 import { type FakeNode, startFakeNode } from '../conformance/fake-cluster.ts';
 import { closedUrl } from '../ports.ts';
 

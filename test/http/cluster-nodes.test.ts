@@ -1,7 +1,7 @@
 /** What operators see and do: `/_cluster`, its actions, replication settings, probes and metrics. */
 
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import type { RaftGroupStatus } from '../../src/services/node-services.ts';
+import type { RaftGroupStatus } from '../../src/replication/services/node-services.ts';
 import { type FakeNode, startFakeNode } from '../conformance/fake-cluster.ts';
 import { closedUrl } from '../ports.ts';
 

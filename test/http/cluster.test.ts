@@ -1,6 +1,6 @@
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { formatOnBehalfOfHeader } from '../../src/access/on-behalf-of.ts';
+import { formatOnBehalfOfHeader } from '../../src/server/access/on-behalf-of.ts';
 import { type FakeNode, startFakeNode } from '../conformance/fake-cluster.ts';
 import { closedUrl } from '../ports.ts';
 

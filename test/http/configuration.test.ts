@@ -1,7 +1,7 @@
 /** `PUT /_node/…/_config/…` as Fauxton and set-up scripts send it. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { corsSettingsForOrigins } from '../../src/http/exchange/cors.ts';
+import { corsSettingsForOrigins } from '../../src/server/http/exchange/cors.ts';
 import { startTestApp, type TestApp } from '../conformance/http-app.ts';
 import { closedUrl } from '../ports.ts';
 

@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
-import { failure } from '../../src/errors/errors.ts';
+import { failure } from '../../src/core/errors/errors.ts';
 import { type FakeGroup, startFakeNode } from '../conformance/fake-cluster.ts';
 import { startTestApp, type TestApp } from '../conformance/http-app.ts';
 

@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { afterEach, expect, test, vi } from 'vitest';
-import { signPeerRequest } from '../../src/access/peer-proof.ts';
+import { signPeerRequest } from '../../src/server/access/peer-proof.ts';
 import { startTestApp, type TestApp, type TestAppOptions } from '../conformance/http-app.ts';
 import { connectTo, jsonRequest, rawRequest, type readReply, sendRaw } from '../end-to-end/raw-http.ts';
 

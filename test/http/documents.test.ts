@@ -2,7 +2,7 @@
 
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
-import type { RevisionId } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/core/document/graph/revision.ts';
 import { type Reply, startTestApp, type TestApp } from '../conformance/http-app.ts';
 
 let app: TestApp;

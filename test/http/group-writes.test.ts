@@ -1,7 +1,7 @@
 /** What requests hand on to the log of a group, and say when it fails them. */
 
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { failure } from '../../src/errors/errors.ts';
+import { failure } from '../../src/core/errors/errors.ts';
 import { type FakeNode, startFakeNode } from '../conformance/fake-cluster.ts';
 
 let node: FakeNode;

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
-import { IndexThreadClient } from '../../src/indexes/thread-client.ts';
+import { IndexThreadClient } from '../../src/server/indexes/thread-client.ts';
 import { startTestApp, type TestApp } from '../conformance/http-app.ts';
 
 let app: TestApp;

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { encodeYjsUpdateMessage } from '../../src/collaborate/editor-messages.ts';
+import { encodeYjsUpdateMessage } from '../../src/server/collaborate/editor-messages.ts';
 import { craftUpdate, times } from '../end-to-end/crafted-edits.ts';
 import { type Harness, openHarness, type TestNode } from '../end-to-end/harness.ts';
 import { openEditor } from '../end-to-end/live-editors.ts';

@@ -1,7 +1,7 @@
 /** A component with all hooks, which a server renders and a page hydrates. */
 
-import type { Device } from '../../src/device/device.ts';
-import * as hooks from '../../src/react/react.ts';
+import type { Device } from '../../src/sdk/device/device.ts';
+import * as hooks from '../../src/sdk/react/react.ts';
 
 export function Everything({ device, name }: { device: Device; name: string }) {
   const database = device.database<{ title: string }>(name);

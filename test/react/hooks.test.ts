@@ -217,7 +217,7 @@ it('hydrates the HTML of a server on a device that has a user and documents', as
   const { page, person, rows } = await scene({ _id: 'a', title: 'tea', text: 'green' });
   const server = `
     import { renderToString } from 'react-dom/server';
-    import { memoryStorage, openDevice } from './src/device/device.ts';
+    import { memoryStorage, openDevice } from './src/sdk/device/device.ts';
     import { Everything } from './test/react/everything.tsx';
     const device = openDevice([], { storage: memoryStorage() });
     process.stdout.write(renderToString(<Everything device={device} name="${rows.name}" />));
@@ -238,7 +238,7 @@ it('runs the sample of docs/apps/react.md, with Preact', async () => {
   await tasks.setAccess({ members: 'everybody' });
   await tasks.put({ _id: 'a', title: 'sow', done: true });
   const sample = /^```tsx\n(.*?)^```/ms.exec(readFileSync(join(root, 'docs/apps/react.md'), 'utf8'))![1]!;
-  const program = `${sample.replace(/'tercet\/(\w+)'/g, "'./src/$1/$1.ts'").replace('http://127.0.0.1:5984', world.urls[0]!)}
+  const program = `${sample.replace(/'tercet\/(\w+)'/g, "'./src/sdk/$1/$1.ts'").replace('http://127.0.0.1:5984', world.urls[0]!)}
     import { createRoot } from 'react-dom/client';
     createRoot(document.querySelector('main')).render(<Tasks done />);`;
   const alias = { react: 'preact/compat', 'react-dom': 'preact/compat' };

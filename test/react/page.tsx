@@ -3,9 +3,9 @@
 import React, { type ReactNode, StrictMode, useEffect } from 'react';
 import { flushSync } from 'react-dom';
 import { createRoot, hydrateRoot } from 'react-dom/client';
-import { connect } from '../../src/client/client.ts';
-import { type DatabaseOptions, type Device, type DeviceDatabase, openDevice } from '../../src/device/device.ts';
-import * as hooks from '../../src/react/react.ts';
+import { connect } from '../../src/sdk/client/client.ts';
+import { type DatabaseOptions, type Device, type DeviceDatabase, openDevice } from '../../src/sdk/device/device.ts';
+import * as hooks from '../../src/sdk/react/react.ts';
 import { Everything } from './everything.tsx';
 
 declare const tokenFor: (subject: string) => Promise<string>;

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import type { Page } from 'playwright-core';
 import { expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
-import { decodeAwarenessMessage, encodeAwarenessMessage } from '../../src/react/awareness-messages.ts';
+import { decodeAwarenessMessage, encodeAwarenessMessage } from '../../src/sdk/react/awareness-messages.ts';
 import { newcomer, tokenFor } from '../device/people-world.ts';
 import { ReactWorld, shown } from './react-world.ts';
 

@@ -2,7 +2,7 @@
 
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, onTestFinished } from 'vitest';
-import type { Settings } from '../../src/client/client.ts';
+import type { Settings } from '../../src/sdk/client/client.ts';
 import { serve } from '../client/faulty-line.ts';
 import { pageBundle } from '../client/page-bundle.ts';
 import { PeopleWorld, tokenFor } from '../device/people-world.ts';

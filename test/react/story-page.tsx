@@ -8,7 +8,14 @@
  */
 
 import { memo, useLayoutEffect } from 'react';
-import { useAttachment, useDocument, useDraft, useLive, usePresence, useSharedText } from '../../src/react/react.ts';
+import {
+  useAttachment,
+  useDocument,
+  useDraft,
+  useLive,
+  usePresence,
+  useSharedText,
+} from '../../src/sdk/react/react.ts';
 import { client, database, device, held, type Row, render, signIn } from './page.tsx';
 import type { CardProps, Step } from './story-steps.ts';
 

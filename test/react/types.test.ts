@@ -1,8 +1,8 @@
 /** The hooks with a database of several kinds of document. The compiler runs these cases. */
 
 import { expectTypeOf, it } from 'vitest';
-import type { Database, Doc, Query, TercetClient } from '../../src/client/client.ts';
-import type { Device, DeviceDatabase } from '../../src/device/device.ts';
+import type { Database, Doc, Query, TercetClient } from '../../src/sdk/client/client.ts';
+import type { Device, DeviceDatabase } from '../../src/sdk/device/device.ts';
 import {
   useAttachment,
   useDocument,
@@ -13,7 +13,7 @@ import {
   useSharedText,
   useSync,
   useUser,
-} from '../../src/react/react.ts';
+} from '../../src/sdk/react/react.ts';
 
 type Card = { type: 'card'; column: string; votes: number };
 type Comment = { type: 'comment'; body: string };

@@ -1,7 +1,7 @@
 /** A program with a device on the SQLite of its runtime. sqlite.test.ts starts it with a driver, a file, a job and that job's values. */
 
 import { writeSync } from 'node:fs';
-import { openDevice, sqliteStorage } from '../../src/device/device.ts';
+import { openDevice, sqliteStorage } from '../../src/sdk/device/device.ts';
 import { checkDeviceStorageLaws } from '../conformance/device-storage-conformance.ts';
 
 const [driver, file, mode, job, ...values] = process.argv.slice(2) as [string, string, string, string, ...string[]];

@@ -6,14 +6,14 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { buildLeaderlessSettings } from '../../simulation/leaderless/settings.ts';
 import type { SeededRandom } from '../../simulation/random.ts';
-import type { ClusterNode } from '../../src/cluster/cluster.ts';
-import type { Database } from '../../src/database/database.ts';
-import type { Databases } from '../../src/database/databases.ts';
-import type { AckSettings, DatabaseReplicationConfig } from '../../src/database/model.ts';
-import type { RevisionId } from '../../src/document/graph/revision.ts';
-import { asLogIndex, asRaftTerm } from '../../src/log/group/raft/log-entry.ts';
-import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
-import type { StoreOperation } from '../../src/store/store.ts';
+import type { RevisionId } from '../../src/core/document/graph/revision.ts';
+import type { ClusterNode } from '../../src/replication/cluster/cluster.ts';
+import { asLogIndex, asRaftTerm } from '../../src/replication/log/group/raft/log-entry.ts';
+import type { Database } from '../../src/storage/database/database.ts';
+import type { Databases } from '../../src/storage/database/databases.ts';
+import type { AckSettings, DatabaseReplicationConfig } from '../../src/storage/database/model.ts';
+import { createMemoryStore, type MemoryStore } from '../../src/storage/store/memory-store.ts';
+import type { StoreOperation } from '../../src/storage/store/store.ts';
 import { collectBatches, documentEdit, openTestDatabases, replicatedRevision } from '../support/memory-database.ts';
 import {
   applyEntriesInBatches,

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { lawBugs } from '../../simulation/laws/canaries.ts';
 import { runLaws } from '../../simulation/laws/run.ts';
-import { replicationStrategyNames } from '../../src/config/strategies.ts';
+import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import { casesOfRun } from '../cases.ts';
 import { expectCaught } from './planted-bugs.ts';
 

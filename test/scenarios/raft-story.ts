@@ -11,9 +11,9 @@
  * Heartbeats are left out, as are answers to them: they would drown the story.
  */
 
-import type { RaftEffect, RaftEvent } from '../../src/log/group/raft/events.ts';
-import { asRaftTerm } from '../../src/log/group/raft/log-entry.ts';
-import type { MembershipChange } from '../../src/log/group/raft/membership.ts';
+import type { RaftEffect, RaftEvent } from '../../src/replication/log/group/raft/events.ts';
+import { asRaftTerm } from '../../src/replication/log/group/raft/log-entry.ts';
+import type { MembershipChange } from '../../src/replication/log/group/raft/membership.ts';
 import type { TestRaftCore, TestRaftCoreGroup } from '../support/raft-cores.ts';
 import {
   addRaftCore,

@@ -1,8 +1,8 @@
 /** Says in one line what a Raft core did; its own words, so that a change of names in the code changes no story. */
 
-import type { RaftEffect, RaftLogWrite, RaftNotice } from '../../src/log/group/raft/events.ts';
-import type { LogPosition, RaftLogEntry } from '../../src/log/group/raft/log-entry.ts';
-import type { RaftMessage } from '../../src/log/group/raft/messages.ts';
+import type { RaftEffect, RaftLogWrite, RaftNotice } from '../../src/replication/log/group/raft/events.ts';
+import type { LogPosition, RaftLogEntry } from '../../src/replication/log/group/raft/log-entry.ts';
+import type { RaftMessage } from '../../src/replication/log/group/raft/messages.ts';
 import type { TestRaftCore } from '../support/raft-cores.ts';
 
 /** Undefined for what a story does not need. */

@@ -10,15 +10,15 @@ import {
   checkpointForTarget,
   compareCheckpoints,
   type ReplicationCheckpoint,
-} from '../../src/replicator/core/checkpoint.ts';
-import { createReplicationJobCoreState, stepReplicationJob } from '../../src/replicator/core/replicator.ts';
+} from '../../src/replication/replicator/core/checkpoint.ts';
+import { createReplicationJobCoreState, stepReplicationJob } from '../../src/replication/replicator/core/replicator.ts';
 import type {
   ReplicationJobCoreEvent,
   ReplicationJobCoreOptions,
   ReplicationJobCoreState,
   ReplicationJobEffect,
   ReplicationJobEffectResult,
-} from '../../src/replicator/core/replicator-model.ts';
+} from '../../src/replication/replicator/core/replicator-model.ts';
 
 const baseOptions: ReplicationJobCoreOptions = {
   continuous: false,

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { nodesOfSeed } from '../../simulation/run.ts';
 import { type StreamBug, streamBugNamed, streamBugs } from '../../simulation/stream/canaries.ts';
 import { runStream, streamProfiles } from '../../simulation/stream/run.ts';
-import type { ReplicationTopology } from '../../src/config/config.ts';
+import type { ReplicationTopology } from '../../src/core/config/config.ts';
 import { sizeOfRun } from '../cases.ts';
 import { expectCaught } from './planted-bugs.ts';
 

@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { connect } from '../../src/client/client.ts';
-import { userDatabase } from '../../src/device/device.ts';
+import { connect } from '../../src/sdk/client/client.ts';
+import { userDatabase } from '../../src/sdk/device/device.ts';
 import { createAuthority } from '../certificates.ts';
 import { serve } from '../client/faulty-line.ts';
 import { pageBundle } from '../client/page-bundle.ts';
@@ -149,7 +149,7 @@ describe.skipIf(!hasNginx)('two cells behind nginx', () => {
 
   /** Ben's app, which has opened both cells as `eu1` and `us1` after each load. */
   async function openApp(): Promise<Page> {
-    const program = `import { openDevice } from './src/device/device.ts';
+    const program = `import { openDevice } from './src/sdk/device/device.ts';
       const token = () => '${await provider.token({ sub: 'ben' })}';
       ${withLocalValues(recipeBlock('Cells'), { 'https://db.example.com': origin })}
       Object.assign(window, { eu1: await openCell('eu1'), us1: await openCell('us1') });`;

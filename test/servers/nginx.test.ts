@@ -3,9 +3,9 @@
 import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { createRunningNodeClient } from '../../src/admin/running-node-client.ts';
-import { connect } from '../../src/client/client.ts';
-import { memoryStorage, openDevice } from '../../src/device/device.ts';
+import { connect } from '../../src/sdk/client/client.ts';
+import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
+import { createRunningNodeClient } from '../../src/tools/admin/running-node-client.ts';
 import { casesOfRun } from '../cases.ts';
 import { hasUsedBatches, openEditingGroup } from '../end-to-end/editing-group.ts';
 import { openHarness, type TestNode } from '../end-to-end/harness.ts';

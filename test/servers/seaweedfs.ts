@@ -6,7 +6,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { AwsClient } from 'aws4fetch';
-import type { S3Settings } from '../../src/objects/open-object-store.ts';
+import type { S3Settings } from '../../src/storage/objects/open-object-store.ts';
 import { freePorts } from '../ports.ts';
 import { waitUntil } from '../waiting.ts';
 

@@ -2,9 +2,9 @@
 
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { levelDbTuning, openLevelDb } from '../../src/store/leveldb-open.ts';
-import { makeDirectory } from '../../src/store/make-directory.ts';
-import type { StoreEntry } from '../../src/store/store.ts';
+import { levelDbTuning, openLevelDb } from '../../src/storage/store/leveldb-open.ts';
+import { makeDirectory } from '../../src/storage/store/make-directory.ts';
+import type { StoreEntry } from '../../src/storage/store/store.ts';
 
 export async function writeFormat1DataDirectory(directory: string, entries: readonly StoreEntry[]): Promise<void> {
   makeDirectory(directory);

@@ -1,24 +1,24 @@
 /** Members of a group for tests: real HTTP servers and links in one process, each over a disk that outlives it. */
 
 import { randomUUID } from 'node:crypto';
-import { failure } from '../../src/errors/errors.ts';
-import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
-import { raftDefaults } from '../../src/log/group/raft/state.ts';
+import { failure } from '../../src/core/errors/errors.ts';
+import type { Logger } from '../../src/core/runtime/logger.ts';
+import type { Clock } from '../../src/core/runtime/ports.ts';
+import { systemClock } from '../../src/core/runtime/system-clock.ts';
+import { systemRandom } from '../../src/core/runtime/system-random.ts';
+import type { AckPolicyWithTimeout } from '../../src/replication/log/group/raft/ack-policy.ts';
+import { raftDefaults } from '../../src/replication/log/group/raft/state.ts';
 import {
   type CommittedLogEntry,
   openRaftGroup,
   type RaftGroup,
   type RaftGroupOptions,
-} from '../../src/log/group/raft-group.ts';
-import type { RaftGroupSettings } from '../../src/log/group/settings.ts';
-import type { RaftStateMachine } from '../../src/log/group/state-machine.ts';
-import { PeerRequestRefusal } from '../../src/peers/peer-acceptor.ts';
-import type { Logger } from '../../src/runtime/logger.ts';
-import type { Clock } from '../../src/runtime/ports.ts';
-import { systemClock } from '../../src/runtime/system-clock.ts';
-import { systemRandom } from '../../src/runtime/system-random.ts';
-import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
-import type { StoreEntry } from '../../src/store/store.ts';
+} from '../../src/replication/log/group/raft-group.ts';
+import type { RaftGroupSettings } from '../../src/replication/log/group/settings.ts';
+import type { RaftStateMachine } from '../../src/replication/log/group/state-machine.ts';
+import { PeerRequestRefusal } from '../../src/replication/peers/peer-acceptor.ts';
+import { createMemoryStore, type MemoryStore } from '../../src/storage/store/memory-store.ts';
+import type { StoreEntry } from '../../src/storage/store/store.ts';
 import { closePeerNodes, linkPeerNodes, type PeerTestNode, retryUntilPassing, startPeerNode } from './peer-nodes.ts';
 
 export const fastRaftGroupSettings: RaftGroupSettings = {

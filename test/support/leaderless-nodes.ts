@@ -1,20 +1,23 @@
 /** Nodes with leaderless databases for tests: real links, memory stores that outlive a node, and no leader. */
 
 import { buildLeaderlessSettings } from '../../simulation/leaderless/settings.ts';
-import { CatchUpWaiter } from '../../src/cluster/catch-up-waiter.ts';
-import type { Database } from '../../src/database/database.ts';
-import { Databases } from '../../src/database/databases.ts';
-import { defaultHintedHandoffLimits } from '../../src/leaderless/core/hint-scheduler.ts';
-import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { LeaderlessStrategy } from '../../src/leaderless/leaderless-strategy.ts';
-import { type OpenLeaderlessOptions, openLeaderlessStrategy } from '../../src/leaderless/open-leaderless.ts';
-import { PeerInbox } from '../../src/peers/inbox.ts';
-import type { PeerTransportLimits } from '../../src/peers/peer-limits.ts';
-import { sha256Digest128 } from '../../src/runtime/digest.ts';
-import type { Clock } from '../../src/runtime/ports.ts';
-import { systemClock } from '../../src/runtime/system-clock.ts';
-import { systemRandom } from '../../src/runtime/system-random.ts';
-import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
+import { defaultHintedHandoffLimits } from '../../src/core/leaderless/hint-scheduler.ts';
+import type { LeaderlessSettings } from '../../src/core/leaderless/leaderless-settings.ts';
+import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
+import type { Clock } from '../../src/core/runtime/ports.ts';
+import { systemClock } from '../../src/core/runtime/system-clock.ts';
+import { systemRandom } from '../../src/core/runtime/system-random.ts';
+import { CatchUpWaiter } from '../../src/replication/cluster/catch-up-waiter.ts';
+import { LeaderlessStrategy } from '../../src/replication/leaderless/leaderless-strategy.ts';
+import {
+  type OpenLeaderlessOptions,
+  openLeaderlessStrategy,
+} from '../../src/replication/leaderless/open-leaderless.ts';
+import { PeerInbox } from '../../src/replication/peers/inbox.ts';
+import type { PeerTransportLimits } from '../../src/replication/peers/peer-limits.ts';
+import type { Database } from '../../src/storage/database/database.ts';
+import { Databases } from '../../src/storage/database/databases.ts';
+import { createMemoryStore, type MemoryStore } from '../../src/storage/store/memory-store.ts';
 import { closePeerNodes, linkPeerNodes, type PeerTestNode, startPeerNode, untilLinkUp } from './peer-nodes.ts';
 
 export interface LeaderlessTestNode {

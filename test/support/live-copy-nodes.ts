@@ -2,19 +2,22 @@
 
 import { setImmediate as nextTick } from 'node:timers/promises';
 import fc from 'fast-check';
-import type { Database } from '../../src/database/database.ts';
-import type { Databases } from '../../src/database/databases.ts';
-import type { DatabaseReplicationConfig } from '../../src/database/model.ts';
-import { replicaCopyStreamPeerRequest } from '../../src/log/state-transfer/replica-stream-codec.ts';
-import { ReplicaCopyStreamServer } from '../../src/log/state-transfer/replica-stream-server.ts';
-import { type SnapshotServerSettings, snapshotServerDefaults } from '../../src/log/state-transfer/snapshot-server.ts';
-import { PeerInbox } from '../../src/peers/inbox.ts';
-import { PeerRequestRefusal } from '../../src/peers/peer-acceptor.ts';
-import { PeerRequestError } from '../../src/peers/peer-link.ts';
-import type { Clock } from '../../src/runtime/ports.ts';
-import { systemClock } from '../../src/runtime/system-clock.ts';
-import { systemRandom } from '../../src/runtime/system-random.ts';
-import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
+import type { Clock } from '../../src/core/runtime/ports.ts';
+import { systemClock } from '../../src/core/runtime/system-clock.ts';
+import { systemRandom } from '../../src/core/runtime/system-random.ts';
+import { replicaCopyStreamPeerRequest } from '../../src/replication/log/state-transfer/replica-stream-codec.ts';
+import { ReplicaCopyStreamServer } from '../../src/replication/log/state-transfer/replica-stream-server.ts';
+import {
+  type SnapshotServerSettings,
+  snapshotServerDefaults,
+} from '../../src/replication/log/state-transfer/snapshot-server.ts';
+import { PeerInbox } from '../../src/replication/peers/inbox.ts';
+import { PeerRequestRefusal } from '../../src/replication/peers/peer-acceptor.ts';
+import { PeerRequestError } from '../../src/replication/peers/peer-link.ts';
+import type { Database } from '../../src/storage/database/database.ts';
+import type { Databases } from '../../src/storage/database/databases.ts';
+import type { DatabaseReplicationConfig } from '../../src/storage/database/model.ts';
+import { createMemoryStore, type MemoryStore } from '../../src/storage/store/memory-store.ts';
 import {
   documentEdit,
   encodeTestBody,

@@ -1,10 +1,10 @@
 /** Keeps the pieces of captured points in memory, for tests of what a point contains. */
 
-import type { RunningNodeClient } from '../../src/admin/running-node-client.ts';
-import { mergePieces } from '../../src/backup/capture/merge-pieces.ts';
-import type { CapturedPoint, IncomingPiece } from '../../src/backup/capture/pieces.ts';
-import { createPointCapturer, type PointCapturer } from '../../src/backup/capture/point-capturer.ts';
-import { createCliProgressReporter } from '../../src/reporting/progress.ts';
+import type { RunningNodeClient } from '../../src/tools/admin/running-node-client.ts';
+import { mergePieces } from '../../src/tools/backup/capture/merge-pieces.ts';
+import type { CapturedPoint, IncomingPiece } from '../../src/tools/backup/capture/pieces.ts';
+import { createPointCapturer, type PointCapturer } from '../../src/tools/backup/capture/point-capturer.ts';
+import { createCliProgressReporter } from '../../src/tools/reporting/progress.ts';
 
 export async function collectLines(lines: AsyncIterable<string>): Promise<string[]> {
   const all: string[] = [];

@@ -1,26 +1,26 @@
 /** A database in a memory store for tests, and short functions for writing to it. */
 
-import type { ValidationFunctionRunner } from '../../src/database/admission/write-validator.ts';
-import type { Database } from '../../src/database/database.ts';
-import { Databases, type WritePathFactory } from '../../src/database/databases.ts';
+import { parseDocument } from '../../src/core/document/document.ts';
+import type { RevisionId } from '../../src/core/document/graph/revision.ts';
+import { failure } from '../../src/core/errors/errors.ts';
+import type { LeaderlessSettings } from '../../src/core/leaderless/leaderless-settings.ts';
+import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
+import type { Clock } from '../../src/core/runtime/ports.ts';
+import { systemClock } from '../../src/core/runtime/system-clock.ts';
+import { systemRandom } from '../../src/core/runtime/system-random.ts';
+import type { ValidationFunctionRunner } from '../../src/storage/database/admission/write-validator.ts';
+import type { Database } from '../../src/storage/database/database.ts';
+import { Databases, type WritePathFactory } from '../../src/storage/database/databases.ts';
 import type {
   ChangesBatch,
   DatabaseReplicationConfig,
   DocumentEdit,
   EditOutcome,
   ReplicatedRevision,
-} from '../../src/database/model.ts';
-import { parseDocument } from '../../src/document/document.ts';
-import type { RevisionId } from '../../src/document/graph/revision.ts';
-import { failure } from '../../src/errors/errors.ts';
-import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { sha256Digest128 } from '../../src/runtime/digest.ts';
-import type { Clock } from '../../src/runtime/ports.ts';
-import { systemClock } from '../../src/runtime/system-clock.ts';
-import { systemRandom } from '../../src/runtime/system-random.ts';
-import type { MemoryStore } from '../../src/store/memory-store.ts';
-import { createMemoryStore } from '../../src/store/memory-store.ts';
-import type { KeyValueStore } from '../../src/store/store.ts';
+} from '../../src/storage/database/model.ts';
+import type { MemoryStore } from '../../src/storage/store/memory-store.ts';
+import { createMemoryStore } from '../../src/storage/store/memory-store.ts';
+import type { KeyValueStore } from '../../src/storage/store/store.ts';
 
 /** Runs the functions in this thread, which is safe only for the tests' own code: `throw 'no'` is a refusal. */
 export const runValidationInThread: ValidationFunctionRunner = async (functions, texts) =>

@@ -1,37 +1,41 @@
 /** Replicas of one document for the tests of the rule `merge`. They store, copy and compact as nodes do. */
 
-import { flagRevisionBodiesCompacted, stemRevisionGraph } from '../../src/document/graph/graph-trimming.ts';
-import { deriveRevisionId, type RevisionId } from '../../src/document/graph/revision.ts';
+import { flagRevisionBodiesCompacted, stemRevisionGraph } from '../../src/core/document/graph/graph-trimming.ts';
+import { deriveRevisionId, type RevisionId } from '../../src/core/document/graph/revision.ts';
 import {
   addRevision,
   emptyRevisionGraph,
   findRevisionGraphNode,
   isLeafRevision,
-} from '../../src/document/graph/revision-graph.ts';
-import { addRevisionPath, derivedTombstonePathOf, revisionPathOf } from '../../src/document/graph/revision-path.ts';
+} from '../../src/core/document/graph/revision-graph.ts';
+import {
+  addRevisionPath,
+  derivedTombstonePathOf,
+  revisionPathOf,
+} from '../../src/core/document/graph/revision-path.ts';
 import {
   derivedTombstoneIdOf,
   looksLikeDerivedTombstone,
   revisionTreeLeavesOf,
-} from '../../src/document/graph/tree-projection.ts';
-import { canonicalJson } from '../../src/document/json/canonical-json.ts';
-import type { JsonObject } from '../../src/document/json/json-values.ts';
-import { FieldWriteIdAllocator } from '../../src/document/merge/edit-field-versions.ts';
-import { revisionDigestUnderRules } from '../../src/document/merge/field-rule-flags.ts';
-import type { FieldRules } from '../../src/document/merge/field-rules.ts';
+} from '../../src/core/document/graph/tree-projection.ts';
+import { canonicalJson } from '../../src/core/document/json/canonical-json.ts';
+import type { JsonObject } from '../../src/core/document/json/json-values.ts';
+import { FieldWriteIdAllocator } from '../../src/core/document/merge/edit-field-versions.ts';
+import { revisionDigestUnderRules } from '../../src/core/document/merge/field-rule-flags.ts';
+import type { FieldRules } from '../../src/core/document/merge/field-rules.ts';
 import {
   mergeableFieldsOf,
   mergedFieldsToDocument,
   type RevisionBodyAndAttachments,
-} from '../../src/document/merge/field-versions.ts';
-import { mergeConflictingLeaves } from '../../src/document/merge/merge-leaves.ts';
+} from '../../src/core/document/merge/field-versions.ts';
+import { mergeConflictingLeaves } from '../../src/core/document/merge/merge-leaves.ts';
 import {
   fieldVersionsAfterCompaction,
   fieldVersionsForForeignRevision,
   fieldVersionsForLocalEdit,
-} from '../../src/document/merge/recorded-field-versions.ts';
-import type { DocumentHistoryReader } from '../../src/document/merge/traced-field-versions.ts';
-import { sha256Digest128 as digest } from '../../src/runtime/digest.ts';
+} from '../../src/core/document/merge/recorded-field-versions.ts';
+import type { DocumentHistoryReader } from '../../src/core/document/merge/traced-field-versions.ts';
+import { sha256Digest128 as digest } from '../../src/core/runtime/digest.ts';
 
 /** `_attachments` names the content of each attachment. */
 function contentOf({ _attachments = {}, ...fields }: JsonObject): RevisionBodyAndAttachments {

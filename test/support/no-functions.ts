@@ -1,6 +1,6 @@
 /** For tests whose design documents have no functions. */
 
-import type { DesignFunctionService } from '../../src/services/design-functions.ts';
+import type { DesignFunctionService } from '../../src/replication/services/design-functions.ts';
 
 export const noDesignFunctions: DesignFunctionService = {
   mustCompile: () => Promise.resolve(),

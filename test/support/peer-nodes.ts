@@ -9,13 +9,17 @@ import {
   type Server as TcpServer,
 } from 'node:net';
 import { expect, vi } from 'vitest';
-import { createPeerAuthProofVerifier, signPeerRequest } from '../../src/access/peer-proof.ts';
-import type { PeerAuthenticator } from '../../src/peers/peer-handshake.ts';
-import type { PeerTransportLimits } from '../../src/peers/peer-limits.ts';
-import type { PeerLinkState } from '../../src/peers/peer-link.ts';
-import { createPeerTransport, type PeerTransport, type PeerTransportOptions } from '../../src/peers/peer-transport.ts';
-import { systemClock } from '../../src/runtime/system-clock.ts';
-import { systemRandom } from '../../src/runtime/system-random.ts';
+import { systemClock } from '../../src/core/runtime/system-clock.ts';
+import { systemRandom } from '../../src/core/runtime/system-random.ts';
+import type { PeerAuthenticator } from '../../src/replication/peers/peer-handshake.ts';
+import type { PeerTransportLimits } from '../../src/replication/peers/peer-limits.ts';
+import type { PeerLinkState } from '../../src/replication/peers/peer-link.ts';
+import {
+  createPeerTransport,
+  type PeerTransport,
+  type PeerTransportOptions,
+} from '../../src/replication/peers/peer-transport.ts';
+import { createPeerAuthProofVerifier, signPeerRequest } from '../../src/server/access/peer-proof.ts';
 
 export const testClusterUuid = 'c'.repeat(32);
 

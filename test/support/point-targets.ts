@@ -1,15 +1,15 @@
 /** A target of continuous backups in memory, with a small model of a cluster in front of it. Its databases are lists of lines. */
 
 import { SeededRandom } from '../../simulation/random.ts';
-import type { CapturedPiece, CaptureOptions } from '../../src/backup/capture/pieces.ts';
-import type { PointCapturer } from '../../src/backup/capture/point-capturer.ts';
-import { ContinuousBackup, type ContinuousBackupOptions } from '../../src/backup/points/continuous-backup.ts';
-import { explainPointDamage, findPoint } from '../../src/backup/points/find-point.ts';
-import { DamagedPointError } from '../../src/backup/points/manifest.ts';
-import { withSpooledPieces } from '../../src/backup/points/piece-spool.ts';
-import { verifyPoints } from '../../src/backup/points/verify-points.ts';
-import { createMemoryObjectStore } from '../../src/objects/memory-object-store.ts';
-import type { ObjectStore } from '../../src/objects/object-store.ts';
+import { createMemoryObjectStore } from '../../src/storage/objects/memory-object-store.ts';
+import type { ObjectStore } from '../../src/storage/objects/object-store.ts';
+import type { CapturedPiece, CaptureOptions } from '../../src/tools/backup/capture/pieces.ts';
+import type { PointCapturer } from '../../src/tools/backup/capture/point-capturer.ts';
+import { ContinuousBackup, type ContinuousBackupOptions } from '../../src/tools/backup/points/continuous-backup.ts';
+import { explainPointDamage, findPoint } from '../../src/tools/backup/points/find-point.ts';
+import { DamagedPointError } from '../../src/tools/backup/points/manifest.ts';
+import { withSpooledPieces } from '../../src/tools/backup/points/piece-spool.ts';
+import { verifyPoints } from '../../src/tools/backup/points/verify-points.ts';
 import { TestClock } from './test-clock.ts';
 
 export const minuteMs = 60_000;

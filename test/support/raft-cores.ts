@@ -3,16 +3,17 @@
  * are durable when the test says so. Not a simulator: no clock, no workload, no checkers.
  */
 
-import { assert } from '../../src/errors/errors.ts';
-import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
+import { assert } from '../../src/core/errors/errors.ts';
+import type { NodeId } from '../../src/core/replication/replication-core.ts';
+import type { AckPolicyWithTimeout } from '../../src/replication/log/group/raft/ack-policy.ts';
 import type {
   RaftDurableState,
   RaftEffect,
   RaftEvent,
   RaftLogWrite,
   RaftNotice,
-} from '../../src/log/group/raft/events.ts';
-import { snapshotMetadataAtIndex } from '../../src/log/group/raft/log-changes.ts';
+} from '../../src/replication/log/group/raft/events.ts';
+import { snapshotMetadataAtIndex } from '../../src/replication/log/group/raft/log-changes.ts';
 import type {
   LogIndex,
   LogPosition,
@@ -20,18 +21,17 @@ import type {
   RaftMember,
   RaftMemberKind,
   RaftSnapshotMetadata,
-} from '../../src/log/group/raft/log-entry.ts';
-import { asLogIndex, asRaftTerm } from '../../src/log/group/raft/log-entry.ts';
-import type { RaftMessage } from '../../src/log/group/raft/messages.ts';
+} from '../../src/replication/log/group/raft/log-entry.ts';
+import { asLogIndex, asRaftTerm } from '../../src/replication/log/group/raft/log-entry.ts';
+import type { RaftMessage } from '../../src/replication/log/group/raft/messages.ts';
 import {
   checkRaftInvariants,
   createRaftState,
   initialRaftDurableState,
   stepRaft,
-} from '../../src/log/group/raft/raft.ts';
-import type { RaftOptions, RaftState } from '../../src/log/group/raft/state.ts';
-import { raftDefaults } from '../../src/log/group/raft/state.ts';
-import type { NodeId } from '../../src/replication/replication-core.ts';
+} from '../../src/replication/log/group/raft/raft.ts';
+import type { RaftOptions, RaftState } from '../../src/replication/log/group/raft/state.ts';
+import { raftDefaults } from '../../src/replication/log/group/raft/state.ts';
 
 /** Ids as a test writes them. */
 export function nodeId(name: string): NodeId {

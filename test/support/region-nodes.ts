@@ -3,24 +3,24 @@
  * has a cluster's log of its own, and all of these begin alike.
  */
 
-import { NodeAddressBook } from '../../src/cluster/address-book.ts';
-import type { Databases } from '../../src/database/databases.ts';
-import { CatalogStateMachine } from '../../src/log/catalog/catalog-state-machine.ts';
-import { encodeRaftCommand, type RaftCommand } from '../../src/log/catalog/raft-commands.ts';
-import { RaftGroupRouter } from '../../src/log/group/group-router.ts';
-import { openRaftGroup } from '../../src/log/group/raft-group.ts';
-import type { RegionStatus } from '../../src/multi-leader/core/region-formation.ts';
-import { RegionManager } from '../../src/multi-leader/regions/region-manager.ts';
-import { PeerInbox } from '../../src/peers/inbox.ts';
-import { peerMessageRegistry } from '../../src/peers/messages.ts';
-import { PeerRequestRefusal } from '../../src/peers/peer-acceptor.ts';
-import { messageBuffersOf } from '../../src/peers/peer-frames.ts';
-import { PeerRequestError } from '../../src/peers/peer-link.ts';
-import type { PeerTransport } from '../../src/peers/peer-transport.ts';
-import { noopPeerTransport } from '../../src/peers/peer-transport.ts';
-import type { Clock } from '../../src/runtime/ports.ts';
-import { systemRandom } from '../../src/runtime/system-random.ts';
-import type { MemoryStore } from '../../src/store/memory-store.ts';
+import type { Clock } from '../../src/core/runtime/ports.ts';
+import { systemRandom } from '../../src/core/runtime/system-random.ts';
+import { NodeAddressBook } from '../../src/replication/cluster/address-book.ts';
+import { CatalogStateMachine } from '../../src/replication/log/catalog/catalog-state-machine.ts';
+import { encodeRaftCommand, type RaftCommand } from '../../src/replication/log/catalog/raft-commands.ts';
+import { RaftGroupRouter } from '../../src/replication/log/group/group-router.ts';
+import { openRaftGroup } from '../../src/replication/log/group/raft-group.ts';
+import type { RegionStatus } from '../../src/replication/multi-leader/core/region-formation.ts';
+import { RegionManager } from '../../src/replication/multi-leader/regions/region-manager.ts';
+import { PeerInbox } from '../../src/replication/peers/inbox.ts';
+import { peerMessageRegistry } from '../../src/replication/peers/messages.ts';
+import { PeerRequestRefusal } from '../../src/replication/peers/peer-acceptor.ts';
+import { messageBuffersOf } from '../../src/replication/peers/peer-frames.ts';
+import { PeerRequestError } from '../../src/replication/peers/peer-link.ts';
+import type { PeerTransport } from '../../src/replication/peers/peer-transport.ts';
+import { noopPeerTransport } from '../../src/replication/peers/peer-transport.ts';
+import type { Databases } from '../../src/storage/database/databases.ts';
+import type { MemoryStore } from '../../src/storage/store/memory-store.ts';
 import { createTestDatabases } from './memory-database.ts';
 
 const creationOf = (name: string): RaftCommand => ({

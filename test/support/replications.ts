@@ -1,16 +1,16 @@
 /** The replications of a node without a cluster, for tests. */
 
-import type { Databases } from '../../src/database/databases.ts';
-import { PeerInbox } from '../../src/peers/inbox.ts';
-import { noopPeerTransport } from '../../src/peers/peer-transport.ts';
+import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
+import { systemRandom } from '../../src/core/runtime/system-random.ts';
+import { PeerInbox } from '../../src/replication/peers/inbox.ts';
+import { noopPeerTransport } from '../../src/replication/peers/peer-transport.ts';
 import {
   createNodeReplicator,
   type NodeReplicator,
   type NodeReplicatorOptions,
-} from '../../src/replicator/node-replicator.ts';
-import { sha256Digest128 } from '../../src/runtime/digest.ts';
-import { systemRandom } from '../../src/runtime/system-random.ts';
-import type { RaftGroupStatus } from '../../src/services/node-services.ts';
+} from '../../src/replication/replicator/node-replicator.ts';
+import type { RaftGroupStatus } from '../../src/replication/services/node-services.ts';
+import type { Databases } from '../../src/storage/database/databases.ts';
 import { noDesignFunctions } from './no-functions.ts';
 
 export function openTestReplications(

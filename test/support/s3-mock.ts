@@ -10,7 +10,7 @@ import { createServer, type IncomingHttpHeaders, type IncomingMessage, type Serv
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
-import type { S3Settings } from '../../src/objects/open-object-store.ts';
+import type { S3Settings } from '../../src/storage/objects/open-object-store.ts';
 import type { IssuedFiles } from '../certificates.ts';
 
 export type S3MockAction = 'put' | 'get' | 'list' | 'delete';

@@ -1,34 +1,37 @@
 /**
- * A log without elections, for the tests of `src/cluster`: each proposal is committed, and a test says where and when it is
+ * A log without elections, for the tests of `src/replication/cluster`: each proposal is committed, and a test says where and when it is
  * applied.
  */
 
 import { randomUUID } from 'node:crypto';
-import { NodeAddressBook } from '../../src/cluster/address-book.ts';
-import { ClusterNode } from '../../src/cluster/cluster.ts';
-import type { Databases } from '../../src/database/databases.ts';
-import { failure } from '../../src/errors/errors.ts';
-import { CatalogStateMachine, type CatalogStateMachineContext } from '../../src/log/catalog/catalog-state-machine.ts';
-import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
-import { asLogIndex, asRaftTerm } from '../../src/log/group/raft/log-entry.ts';
+import { failure } from '../../src/core/errors/errors.ts';
+import type { NodeId } from '../../src/core/replication/replication-core.ts';
+import { systemClock } from '../../src/core/runtime/system-clock.ts';
+import { systemRandom } from '../../src/core/runtime/system-random.ts';
+import { NodeAddressBook } from '../../src/replication/cluster/address-book.ts';
+import { ClusterNode } from '../../src/replication/cluster/cluster.ts';
+import {
+  CatalogStateMachine,
+  type CatalogStateMachineContext,
+} from '../../src/replication/log/catalog/catalog-state-machine.ts';
+import type { AckPolicyWithTimeout } from '../../src/replication/log/group/raft/ack-policy.ts';
+import { asLogIndex, asRaftTerm } from '../../src/replication/log/group/raft/log-entry.ts';
 import type {
   CommittedLogEntry,
   RaftGroup,
   RaftMemberStatus,
   RaftNodeStatus,
   RaftProposalResult,
-} from '../../src/log/group/raft-group.ts';
-import type { RaftStatusSummary } from '../../src/log/group/status.ts';
-import type { RaftLogSubsystemHandle } from '../../src/log/replicated-log.ts';
-import { RaftCommandProposer } from '../../src/log/writes/command-proposer.ts';
-import { PeerInbox } from '../../src/peers/inbox.ts';
-import { noopPeerTransport } from '../../src/peers/peer-transport.ts';
-import type { NodeId } from '../../src/replication/replication-core.ts';
-import { systemClock } from '../../src/runtime/system-clock.ts';
-import { systemRandom } from '../../src/runtime/system-random.ts';
-import { SingleLeaderStrategy } from '../../src/single-leader/single-leader.ts';
-import type { MemoryStore } from '../../src/store/memory-store.ts';
-import { createMemoryStore } from '../../src/store/memory-store.ts';
+} from '../../src/replication/log/group/raft-group.ts';
+import type { RaftStatusSummary } from '../../src/replication/log/group/status.ts';
+import type { RaftLogSubsystemHandle } from '../../src/replication/log/replicated-log.ts';
+import { RaftCommandProposer } from '../../src/replication/log/writes/command-proposer.ts';
+import { PeerInbox } from '../../src/replication/peers/inbox.ts';
+import { noopPeerTransport } from '../../src/replication/peers/peer-transport.ts';
+import { SingleLeaderStrategy } from '../../src/replication/single-leader/single-leader.ts';
+import type { Databases } from '../../src/storage/database/databases.ts';
+import type { MemoryStore } from '../../src/storage/store/memory-store.ts';
+import { createMemoryStore } from '../../src/storage/store/memory-store.ts';
 import { createTestDatabases, openTestDatabases } from './memory-database.ts';
 
 export interface ScriptedLogReplica {

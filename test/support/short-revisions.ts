@@ -1,10 +1,10 @@
 /** Short revisions for tests: `leafWithPath('2-b', '1-a')` is a leaf 2-b made from 1-a. */
 
-import { generationOf, type RevisionId, revisionDigestOf } from '../../src/document/graph/revision.ts';
-import type { RevisionGraph, RevisionGraphNode } from '../../src/document/graph/revision-graph.ts';
-import { hashLeafRevisions } from '../../src/leaderless/core/merkle-buckets.ts';
-import type { RevisionWithPath } from '../../src/leaderless/core/replica-leaves.ts';
-import { sha256Digest128 } from '../../src/runtime/digest.ts';
+import { generationOf, type RevisionId, revisionDigestOf } from '../../src/core/document/graph/revision.ts';
+import type { RevisionGraph, RevisionGraphNode } from '../../src/core/document/graph/revision-graph.ts';
+import { hashLeafRevisions } from '../../src/core/leaderless/merkle-buckets.ts';
+import type { RevisionWithPath } from '../../src/core/leaderless/replica-leaves.ts';
+import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
 
 /** The path starts with the newest revision. */
 export function leafWithPath(...path: readonly string[]): RevisionWithPath {

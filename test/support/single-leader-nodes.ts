@@ -2,18 +2,18 @@
 
 import { randomUUID } from 'node:crypto';
 import { expect } from 'vitest';
-import { NodeAddressBook } from '../../src/cluster/address-book.ts';
-import type { ClusterNode } from '../../src/cluster/cluster.ts';
-import type { Databases } from '../../src/database/databases.ts';
-import { failure } from '../../src/errors/errors.ts';
-import { raftDefaults } from '../../src/log/group/raft/state.ts';
-import type { RaftGroupSettings } from '../../src/log/group/settings.ts';
-import { PeerInbox } from '../../src/peers/inbox.ts';
-import { systemClock } from '../../src/runtime/system-clock.ts';
-import { systemRandom } from '../../src/runtime/system-random.ts';
-import { catalogKeyRange } from '../../src/store/keys.ts';
-import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
-import { openClusterLogAndDbs } from '../../src/wiring/minimal-cluster.ts';
+import { failure } from '../../src/core/errors/errors.ts';
+import { systemClock } from '../../src/core/runtime/system-clock.ts';
+import { systemRandom } from '../../src/core/runtime/system-random.ts';
+import { NodeAddressBook } from '../../src/replication/cluster/address-book.ts';
+import type { ClusterNode } from '../../src/replication/cluster/cluster.ts';
+import { raftDefaults } from '../../src/replication/log/group/raft/state.ts';
+import type { RaftGroupSettings } from '../../src/replication/log/group/settings.ts';
+import { PeerInbox } from '../../src/replication/peers/inbox.ts';
+import { openClusterLogAndDbs } from '../../src/server/wiring/minimal-cluster.ts';
+import type { Databases } from '../../src/storage/database/databases.ts';
+import { catalogKeyRange } from '../../src/storage/store/keys.ts';
+import { createMemoryStore, type MemoryStore } from '../../src/storage/store/memory-store.ts';
 import { createTestDatabases } from './memory-database.ts';
 import { closePeerNodes, linkPeerNodes, type PeerTestNode, retryUntilPassing, startPeerNode } from './peer-nodes.ts';
 

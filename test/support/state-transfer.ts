@@ -1,33 +1,38 @@
 /** Transfers a state between two replicas in one process, over memory stores and without a group. */
 
 import { expect } from 'vitest';
-import type { Databases } from '../../src/database/databases.ts';
+import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
+import { systemClock } from '../../src/core/runtime/system-clock.ts';
 import {
   asLogIndex,
   asRaftTerm,
   type LeaderEpoch,
   type RaftSnapshotMetadata,
-} from '../../src/log/group/raft/log-entry.ts';
-import type { RaftGroup, SnapshotFetchRequest } from '../../src/log/group/raft-group.ts';
+} from '../../src/replication/log/group/raft/log-entry.ts';
+import type { RaftGroup, SnapshotFetchRequest } from '../../src/replication/log/group/raft-group.ts';
 import {
   clusterSnapshotPeerRequest,
   type SnapshotManifest,
   type SnapshotTransferRequest,
-} from '../../src/log/state-transfer/snapshot-codec.ts';
-import { SnapshotFetcher } from '../../src/log/state-transfer/snapshot-fetcher.ts';
-import { planClusterSnapshotInstall } from '../../src/log/state-transfer/snapshot-install-plan.ts';
+} from '../../src/replication/log/state-transfer/snapshot-codec.ts';
+import { SnapshotFetcher } from '../../src/replication/log/state-transfer/snapshot-fetcher.ts';
+import { planClusterSnapshotInstall } from '../../src/replication/log/state-transfer/snapshot-install-plan.ts';
 import {
   SnapshotServer,
   type SnapshotServerSettings,
   snapshotServerDefaults,
-} from '../../src/log/state-transfer/snapshot-server.ts';
-import { concatMessageBuffers } from '../../src/peers/peer-frames.ts';
-import { PeerRequestError } from '../../src/peers/peer-link.ts';
-import { noopPeerTransport } from '../../src/peers/peer-transport.ts';
-import { sha256Digest128 } from '../../src/runtime/digest.ts';
-import { systemClock } from '../../src/runtime/system-clock.ts';
-import { databaseKeyKindOf, databaseKeyKinds, databaseKeyRange, stripDatabaseKeyPrefix } from '../../src/store/keys.ts';
-import type { KeyValueStore } from '../../src/store/store.ts';
+} from '../../src/replication/log/state-transfer/snapshot-server.ts';
+import { concatMessageBuffers } from '../../src/replication/peers/peer-frames.ts';
+import { PeerRequestError } from '../../src/replication/peers/peer-link.ts';
+import { noopPeerTransport } from '../../src/replication/peers/peer-transport.ts';
+import type { Databases } from '../../src/storage/database/databases.ts';
+import {
+  databaseKeyKindOf,
+  databaseKeyKinds,
+  databaseKeyRange,
+  stripDatabaseKeyPrefix,
+} from '../../src/storage/store/keys.ts';
+import type { KeyValueStore } from '../../src/storage/store/store.ts';
 import type { ScriptedLogReplica } from './scripted-log.ts';
 
 const silent = { info: () => {}, warn: () => {}, error: () => {} };

@@ -1,4 +1,4 @@
-import type { Clock } from '../../src/runtime/ports.ts';
+import type { Clock } from '../../src/core/runtime/ports.ts';
 
 /** A clock whose time passes only when a test says so. */
 export class TestClock implements Clock {

@@ -7,8 +7,8 @@ import { readFileSync } from 'node:fs';
 import { BasicIndex, type Collection, count, createCollection, createLiveQueryCollection, eq } from '@tanstack/db';
 import { beforeAll, describe, expect, expectTypeOf, it, onTestFinished } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import { ConflictError, type Database, type TercetClient } from '../../src/client/client.ts';
-import { tercetCollectionOptions } from '../../src/tanstack/tanstack.ts';
+import { ConflictError, type Database, type TercetClient } from '../../src/sdk/client/client.ts';
+import { tercetCollectionOptions } from '../../src/sdk/tanstack/tanstack.ts';
 import { sizeOfRun } from '../cases.ts';
 import { gate, newcomer, PeopleWorld, tokenFor } from '../device/people-world.ts';
 

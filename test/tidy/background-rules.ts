@@ -2,18 +2,19 @@ import { example, type Rule } from './rule.ts';
 
 /** The files that may set a timer for the common beat, each with its reason. */
 const beating: Readonly<Record<string, string>> = {
-  'src/runtime/background-task.ts': 'it is the task',
-  'src/leaderless/owners/liveness-monitor.ts': 'the simulator runs it, and waits for no promise between two timers',
-  'src/peers/peer-stream.ts': 'the heartbeat of a socket neither waits nor fails',
+  'src/core/runtime/background-task.ts': 'it is the task',
+  'src/replication/leaderless/owners/liveness-monitor.ts':
+    'the simulator runs it, and waits for no promise between two timers',
+  'src/replication/peers/peer-stream.ts': 'the heartbeat of a socket neither waits nor fails',
 };
 
 export const oneKindOfTask: Rule = {
   name: 'recurring work runs on a BackgroundTask',
   why: 'each loop of its own has to get overlapping runs, lost wakes and closing right again',
-  broken: [example('src/log/repair.ts', "import { scheduleAlignedTimer } from '../runtime/beat.ts';")],
+  broken: [example('src/replication/log/repair.ts', "import { scheduleAlignedTimer } from '../runtime/beat.ts';")],
   allowed: [
-    example('src/runtime/background-task.ts', "import { scheduleAlignedTimer } from './beat.ts';"),
-    example('src/runtime/aligned-timer.test.ts', "import { scheduleAlignedTimer } from './beat.ts';"),
+    example('src/core/runtime/background-task.ts', "import { scheduleAlignedTimer } from './beat.ts';"),
+    example('src/core/runtime/aligned-timer.test.ts', "import { scheduleAlignedTimer } from './beat.ts';"),
   ],
   find: (file) => {
     if (file.isTest || file.path in beating) return [];

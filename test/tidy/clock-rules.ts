@@ -14,74 +14,73 @@ const exceptions: readonly Exception[] = [
   {
     why: 'The clock of the system is made here, and is the default where nobody gives another one.',
     uses: {
-      'src/runtime/system-clock.ts': ['Date.now', 'performance', 'setTimeout', 'systemClock'],
-      'src/wiring/host-machine.ts': ['systemClock'],
-      'src/store/group-commit.ts': ['systemClock'],
+      'src/core/runtime/system-clock.ts': ['Date.now', 'performance', 'setTimeout', 'systemClock'],
+      'src/server/wiring/host-machine.ts': ['systemClock'],
+      'src/storage/store/group-commit.ts': ['systemClock'],
     },
   },
   {
     why: 'Slices of work measure the processor, which goes on while a clock is held.',
     uses: {
-      'src/runtime/time-slices.ts': ['performance'],
-      'src/collaborate/time-sliced-yjs-doc.ts': ['performance'],
-      'src/database/conflicts/background-resolver.ts': ['performance'],
-      'src/indexes/thread/index-batch-job.ts': ['performance'],
-      'src/indexes/thread/index-request-handler.ts': ['performance'],
-      'src/indexes/thread/query-pager.ts': ['performance'],
-      'src/indexes/thread/row-store.ts': ['performance'],
+      'src/core/runtime/time-slices.ts': ['performance'],
+      'src/server/collaborate/time-sliced-yjs-doc.ts': ['performance'],
+      'src/storage/database/conflicts/background-resolver.ts': ['performance'],
+      'src/server/indexes/thread/index-batch-job.ts': ['performance'],
+      'src/server/indexes/thread/index-request-handler.ts': ['performance'],
+      'src/server/indexes/thread/query-pager.ts': ['performance'],
+      'src/server/indexes/thread/row-store.ts': ['performance'],
     },
   },
   {
     why: 'A thread works in real time. A clock that jumps must not end its job, and a held one must not let it run for ever.',
     uses: {
-      'src/runtime/thread.ts': ['setTimeout'],
-      'src/runtime/fair-thread-queue.ts': ['performance', 'setTimeout'],
-      'src/functions/design-function-runner.ts': ['performance'],
-      'src/functions/sandbox.ts': ['performance'],
+      'src/core/runtime/thread.ts': ['setTimeout'],
+      'src/core/runtime/fair-thread-queue.ts': ['performance', 'setTimeout'],
+      'src/server/functions/design-function-runner.ts': ['performance'],
+      'src/server/functions/sandbox.ts': ['performance'],
     },
   },
   {
     why: 'The pulse thread speaks for a node whose main thread, and so its clock, is busy.',
-    uses: { 'src/peers/heartbeat/heartbeat-thread.ts': ['performance', 'setInterval', 'timeout'] },
+    uses: { 'src/replication/peers/heartbeat/heartbeat-thread.ts': ['performance', 'setInterval', 'timeout'] },
   },
   {
     why: 'A real disk answers in real time.',
     uses: {
-      'src/store/disk-stall-monitor.ts': ['setInterval'],
-      'src/store/leveldb-scans.ts': ['performance', 'setInterval'],
-      'src/store/leveldb-store.ts': ['performance', 'setTimeout'],
+      'src/storage/store/disk-stall-monitor.ts': ['setInterval'],
+      'src/storage/store/leveldb-scans.ts': ['performance', 'setInterval'],
+      'src/storage/store/leveldb-store.ts': ['performance', 'setTimeout'],
     },
   },
   {
     why: 'Only Node sees whether a socket makes progress inside a long write or a TLS handshake.',
     uses: {
-      'src/replicator/http-client.ts': ['timeout'],
-      'src/http/server/listener.ts': ['handshakeTimeout'],
+      'src/replication/replicator/http-client.ts': ['timeout'],
+      'src/server/http/server/listener.ts': ['handshakeTimeout'],
     },
   },
   {
     why: "Node's agent closes an idle connection just before the server would, by a timeout of its socket.",
-    uses: { 'src/peers/checksummed-socket.ts': ['setTimeout'] },
+    uses: { 'src/replication/peers/checksummed-socket.ts': ['setTimeout'] },
   },
   {
     why: 'All nodes of a process share the merge threads and the name lookups.',
     uses: {
-      'src/database/conflicts/merge-queue.ts': ['setTimeout'],
-      'src/runtime/dns-lookups.ts': ['systemClock'],
+      'src/storage/database/conflicts/merge-queue.ts': ['setTimeout'],
+      'src/core/runtime/dns-lookups.ts': ['systemClock'],
     },
   },
   {
     why: 'The uptime is that of the process, and decides nothing.',
     uses: {
-      'src/http/endpoints/metrics.ts': ['process.uptime'],
-      'src/http/endpoints/node-info.ts': ['process.uptime'],
+      'src/server/http/endpoints/metrics.ts': ['process.uptime'],
+      'src/server/http/endpoints/node-info.ts': ['process.uptime'],
     },
   },
 ];
 
 /** Code in src/ that no node runs. */
-const outsideOfNodes =
-  /^src\/((admin|backup|cli|client|dev|device|files|native|react)\/|testing\.ts|overview\/short-time\.ts)/;
+const outsideOfNodes = /^src\/((sdk|tools)\/|testing\.ts|server\/overview\/short-time\.ts)/;
 
 const names: ReadonlySet<string> = new Set(['setTimeout', 'setInterval', 'performance', 'systemClock']);
 const members = /^(Date\.now|AbortSignal\.timeout|process\.(hrtime|uptime)|scheduler\.wait|Atomics\.wait)$/;
@@ -131,24 +130,30 @@ export const oneClock: Rule = {
   name: 'a node takes its time from one clock',
   why: 'a timer of Node fires while a test holds the clock, and does not fire when the test lets a month pass',
   broken: [
-    example('src/http/feeds/feed.ts', 'setTimeout(end, timeoutMs);'),
-    example('src/http/feeds/feed.ts', 'globalThis.setInterval(beat, heartbeatMs);'),
-    example('src/http/feeds/feed.ts', "import { setTimeout as sleep } from 'node:timers/promises';"),
-    example('src/http/feeds/feed.ts', "import { systemClock as clock } from '../../runtime/system-clock.ts';"),
-    example('src/http/feeds/feed.ts', 'socket.setTimeout(idleMs);'),
-    example('src/http/feeds/feed.ts', 'request(url, { timeout: idleMs });'),
-    example('src/cluster/cluster.ts', 'const deadline = performance.now() + waitMs;'),
-    example('src/cluster/cluster.ts', 'const signal = AbortSignal.timeout(waitMs);'),
-    example('src/access/authentication.ts', 'const isOver = untilMs < Date.now();'),
-    example('src/access/authentication.ts', 'const madeAt = new Date();'),
-    example('src/runtime/time-slices.ts', 'setTimeout(runSlice, 1);'),
+    example('src/server/http/feeds/feed.ts', 'setTimeout(end, timeoutMs);'),
+    example('src/server/http/feeds/feed.ts', 'globalThis.setInterval(beat, heartbeatMs);'),
+    example('src/server/http/feeds/feed.ts', "import { setTimeout as sleep } from 'node:timers/promises';"),
+    example('src/server/http/feeds/feed.ts', "import { systemClock as clock } from '../../runtime/system-clock.ts';"),
+    example('src/server/http/feeds/feed.ts', 'socket.setTimeout(idleMs);'),
+    example('src/server/http/feeds/feed.ts', 'request(url, { timeout: idleMs });'),
+    example('src/replication/cluster/cluster.ts', 'const deadline = performance.now() + waitMs;'),
+    example('src/replication/cluster/cluster.ts', 'const signal = AbortSignal.timeout(waitMs);'),
+    example('src/server/access/authentication.ts', 'const isOver = untilMs < Date.now();'),
+    example('src/server/access/authentication.ts', 'const madeAt = new Date();'),
+    example('src/core/runtime/time-slices.ts', 'setTimeout(runSlice, 1);'),
   ],
   allowed: [
-    example('src/http/feeds/feed.ts', 'clock.after(timeoutMs, end); use(new Date(clock.now()), Date.parse(text));'),
-    example('src/http/feeds/feed.ts', 'setImmediate(next); socket.setTimeout(0); createServer({ headersTimeout: 0 });'),
-    example('src/runtime/time-slices.ts', 'const now = performance.now();'),
-    example('src/client/waiting.ts', 'setTimeout(wake, waitMs);'),
-    example('src/http/app.test.ts', 'const app = createHttpApp({ clock: systemClock });'),
+    example(
+      'src/server/http/feeds/feed.ts',
+      'clock.after(timeoutMs, end); use(new Date(clock.now()), Date.parse(text));',
+    ),
+    example(
+      'src/server/http/feeds/feed.ts',
+      'setImmediate(next); socket.setTimeout(0); createServer({ headersTimeout: 0 });',
+    ),
+    example('src/core/runtime/time-slices.ts', 'const now = performance.now();'),
+    example('src/sdk/client/waiting.ts', 'setTimeout(wake, waitMs);'),
+    example('src/server/http/app.test.ts', 'const app = createHttpApp({ clock: systemClock });'),
   ],
   find: (file) =>
     usesIn(file).filter(({ message }) => !exceptions.some(({ uses }) => uses[file.path]?.includes(message))),

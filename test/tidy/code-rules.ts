@@ -29,18 +29,18 @@ export const purity: Rule = {
   name: 'pure folders only compute',
   why: 'a core that waits, looks at the clock or rolls dice cannot be replayed from a seed',
   broken: [
-    example('src/document/resolve.ts', 'export async function resolve() {}'),
-    example('src/replication/quorum.ts', 'export const answers: Promise<void>[] = [];'),
-    example('src/log/group/raft/raft.ts', 'export const now = () => Date.now();'),
-    example('src/replicator/core/replicator.ts', 'export const pick = () => Math.random();'),
-    example('src/leaderless/core/hint-scheduler.ts', 'setTimeout(() => 1, 10);'),
-    example('src/document/resolve.ts', 'for await (const x of y) z(x);'),
-    example('src/document/resolve.ts', "export const home = process.env['HOME'];"),
+    example('src/core/document/resolve.ts', 'export async function resolve() {}'),
+    example('src/core/replication/quorum.ts', 'export const answers: Promise<void>[] = [];'),
+    example('src/replication/log/group/raft/raft.ts', 'export const now = () => Date.now();'),
+    example('src/replication/replicator/core/replicator.ts', 'export const pick = () => Math.random();'),
+    example('src/core/leaderless/hint-scheduler.ts', 'setTimeout(() => 1, 10);'),
+    example('src/core/document/resolve.ts', 'for await (const x of y) z(x);'),
+    example('src/core/document/resolve.ts', "export const home = process.env['HOME'];"),
   ],
   allowed: [
-    example('src/runtime/system-clock.ts', 'export const now = () => Date.now();'),
-    example('src/document/resolve.ts', 'export const clock = (row: Row) => row.Date + random.next();'),
-    example('src/document/resolve.test.ts', 'export async function resolve() {}'),
+    example('src/core/runtime/system-clock.ts', 'export const now = () => Date.now();'),
+    example('src/core/document/resolve.ts', 'export const clock = (row: Row) => row.Date + random.next();'),
+    example('src/core/document/resolve.test.ts', 'export async function resolve() {}'),
   ],
   find: (file) => {
     const folder = layerOf(file.path);
@@ -57,9 +57,9 @@ export const purity: Rule = {
 const strategyNames: ReadonlySet<unknown> = new Set(['single-leader', 'multi-leader', 'leaderless']);
 /** The list of strategies, the parser of what requests say of them, and the codec of what the log says. */
 const homesOfStrategyNames = [
-  'src/config/strategies.ts',
-  'src/http/input/replication-parameters.ts',
-  'src/log/catalog/replication-choice.ts',
+  'src/core/config/strategies.ts',
+  'src/server/http/input/replication-parameters.ts',
+  'src/replication/log/catalog/replication-choice.ts',
 ];
 
 function comparedWith({ node }: SyntaxNode): readonly Node[] {
@@ -70,16 +70,16 @@ function comparedWith({ node }: SyntaxNode): readonly Node[] {
 
 export const strategiesByTrait: Rule = {
   name: 'no strategy is known by its name',
-  why: 'a strategy that comes later would be forgotten there: ask src/config/strategies.ts for a trait, or for the settings that are needed',
+  why: 'a strategy that comes later would be forgotten there: ask src/core/config/strategies.ts for a trait, or for the settings that are needed',
   broken: [
-    example('src/http/endpoints/backup.ts', "if (replication.strategy === 'multi-leader') catchUp();"),
-    example('src/cluster/cluster.ts', "const isOther = 'single-leader' !== strategy;"),
+    example('src/server/http/endpoints/backup.ts', "if (replication.strategy === 'multi-leader') catchUp();"),
+    example('src/replication/cluster/cluster.ts', "const isOther = 'single-leader' !== strategy;"),
     example('src/node.ts', "switch (strategy) { case 'leaderless': open(); }"),
   ],
   allowed: [
-    example('src/http/input/replication-parameters.ts', "const isPlain = strategy === 'multi-leader';"),
-    example('src/cluster/cluster.ts', "create({ strategy: 'single-leader', ack });"),
-    example('src/cluster/cluster.test.ts', "const isPlain = strategy === 'multi-leader';"),
+    example('src/server/http/input/replication-parameters.ts', "const isPlain = strategy === 'multi-leader';"),
+    example('src/replication/cluster/cluster.ts', "create({ strategy: 'single-leader', ack });"),
+    example('src/replication/cluster/cluster.test.ts', "const isPlain = strategy === 'multi-leader';"),
   ],
   find: (file) => {
     if (!file.path.startsWith('src/') || file.isTest || homesOfStrategyNames.includes(file.path)) return [];
@@ -90,7 +90,7 @@ export const strategiesByTrait: Rule = {
   },
 };
 
-const homeOfWords = 'src/errors/error-messages.ts';
+const homeOfWords = 'src/core/errors/error-messages.ts';
 const sentenceNames = /^(message|reason|detail|stack|statusText)$/;
 const searches = /^(includes|startsWith|endsWith|match|search|indexOf|lastIndexOf)$/;
 
@@ -124,29 +124,29 @@ function isWordsOf(subject: Node, value: Node | null): boolean {
 
 export const codesNotWords: Rule = {
   name: 'no code decides by the words of a message',
-  why: `a better sentence would break it: give the refusal a subcode in src/errors/errors.ts, or read a stranger's words in ${homeOfWords}`,
+  why: `a better sentence would break it: give the refusal a subcode in src/core/errors/errors.ts, or read a stranger's words in ${homeOfWords}`,
   broken: [
-    example('src/client/client-call-executor.ts', "if (failure.reason.includes('Tercet-After')) forget();"),
+    example('src/sdk/client/client-call-executor.ts', "if (failure.reason.includes('Tercet-After')) forget();"),
     example(
-      'src/client/client-call-executor.ts',
+      'src/sdk/client/client-call-executor.ts',
       "const isOld = (await response.clone().text()).includes('Tercet-After');",
     ),
-    example('src/admin/cluster-members.ts', 'const lags = /caught up/.test(reason);'),
-    example('src/cli/backup.ts', "if (error.answer?.reason !== 'missing') throw error;"),
-    example('src/peers/peer-link.ts', "const isOld = message.toLowerCase().startsWith('unknown');"),
-    example('src/store/leveldb-open.ts', 'const isFull = /no space/.test(String(error));'),
-    example('src/store/leveldb-open.ts', "const isFull = /no space/.test(error?.message ?? '');"),
-    example('src/http/app.ts', "switch (error.reason) { case 'It is gone.': stop(); }"),
+    example('src/tools/admin/cluster-members.ts', 'const lags = /caught up/.test(reason);'),
+    example('src/tools/cli/backup.ts', "if (error.answer?.reason !== 'missing') throw error;"),
+    example('src/replication/peers/peer-link.ts', "const isOld = message.toLowerCase().startsWith('unknown');"),
+    example('src/storage/store/leveldb-open.ts', 'const isFull = /no space/.test(String(error));'),
+    example('src/storage/store/leveldb-open.ts', "const isFull = /no space/.test(error?.message ?? '');"),
+    example('src/server/http/app.ts', "switch (error.reason) { case 'It is gone.': stop(); }"),
     example('console/document/open-document.ts', "if ((error as Error).message !== 'deleted') show();"),
     example('examples/memo/memo.tsx', "const isOffline = 'Failed to fetch' === error.message;"),
   ],
   allowed: [
     example(homeOfWords, "const lags = reason.includes('caught up');"),
-    example('src/client/client-call-executor.ts', "if (failure.subcode === 'session_not_reached') forget();"),
-    example('src/log/group/raft/candidate.ts', "const isForced = role.reason === 'force';"),
-    example('src/log/group/raft/receive.ts', "switch (message.kind) { case 'append': append(); }"),
-    example('src/http/input/query-parameters.ts', "const isPlain = !text.includes('%');"),
-    example('src/client/calls.test.ts', "const isTold = error.reason.includes('Tercet-After');"),
+    example('src/sdk/client/client-call-executor.ts', "if (failure.subcode === 'session_not_reached') forget();"),
+    example('src/replication/log/group/raft/candidate.ts', "const isForced = role.reason === 'force';"),
+    example('src/replication/log/group/raft/receive.ts', "switch (message.kind) { case 'append': append(); }"),
+    example('src/server/http/input/query-parameters.ts', "const isPlain = !text.includes('%');"),
+    example('src/sdk/client/calls.test.ts', "const isTold = error.reason.includes('Tercet-After');"),
   ],
   find: (file) => {
     if (!/^(src|console|examples)\//.test(file.path) || file.isTest || file.path === homeOfWords) return [];
@@ -177,16 +177,19 @@ export const honestTests: Rule = {
   name: 'no test is left out without a reason',
   why: 'a forgotten `.only` turns the suite off; a skip needs a comment `skip: …` on the line above, or an argument',
   broken: [
-    example('src/http/app.test.ts', "it.only('answers', () => {});"),
-    example('src/http/app.test.ts', "describe.skip('answers', () => {});"),
-    example('src/http/app.test.ts', "it.skip.each([1])('answers', () => {});"),
-    example('src/http/app.test.ts', "it.todo('answers');"),
-    example('src/http/app.test.ts', "it('answers', (context) => context.skip());"),
+    example('src/server/http/app.test.ts', "it.only('answers', () => {});"),
+    example('src/server/http/app.test.ts', "describe.skip('answers', () => {});"),
+    example('src/server/http/app.test.ts', "it.skip.each([1])('answers', () => {});"),
+    example('src/server/http/app.test.ts', "it.todo('answers');"),
+    example('src/server/http/app.test.ts', "it('answers', (context) => context.skip());"),
   ],
   allowed: [
-    example('src/http/app.test.ts', "// skip: needs a file system that can be filled\nit.skip('answers', () => {});"),
-    example('src/http/app.ts', 'cursor.skip();'),
-    example('src/http/app.test.ts', "it('answers', (context) => context.skip('needs root'));"),
+    example(
+      'src/server/http/app.test.ts',
+      "// skip: needs a file system that can be filled\nit.skip('answers', () => {});",
+    ),
+    example('src/server/http/app.ts', 'cursor.skip();'),
+    example('src/server/http/app.test.ts', "it('answers', (context) => context.skip('needs root'));"),
   ],
   find: (file) => file.nodes.flatMap((entry) => findSilencedTest(file, entry)),
 };

@@ -30,23 +30,29 @@ export const importDirection: Rule = {
   name: 'imports point down',
   why: 'a lower layer that knows a higher one cannot be tested, simulated or understood alone',
   broken: [
-    example('src/document/winner.ts', "import { commit } from '../store/store.ts';"),
-    example('src/store/keys.ts', "import type { Database } from '../database/database.ts';"),
-    example('src/database/apply.ts', "export { app } from '../http/app.ts';"),
-    example('src/leaderless/core/hint-scheduler.ts', "import { vote } from '../../group/raft/raft.ts';"),
-    example('src/multi-leader/core/ends.ts', "type Place = import('../../leaderless/core/placement.ts').Place;"),
-    example('src/http/app.ts', "const { openNode } = await import('../node.ts');"),
-    example('src/config/config.ts', "import { serve } from '../cli/serve.ts';"),
-    example('src/document/winner.ts', "import type { Services } from '../services/services.ts';"),
-    example('src/store/keys.ts', "import { drive } from '../group/driver.ts';"),
+    example('src/core/document/winner.ts', "import { commit } from '../store/store.ts';"),
+    example('src/storage/store/keys.ts', "import type { Database } from '../database/database.ts';"),
+    example('src/storage/database/apply.ts', "export { app } from '../http/app.ts';"),
+    example('src/core/leaderless/hint-scheduler.ts', "import { vote } from '../../group/raft/raft.ts';"),
+    example(
+      'src/replication/multi-leader/core/ends.ts',
+      "type Place = import('../../leaderless/core/placement.ts').Place;",
+    ),
+    example('src/server/http/app.ts', "const { openNode } = await import('../node.ts');"),
+    example('src/core/config/config.ts', "import { serve } from '../cli/serve.ts';"),
+    example('src/core/document/winner.ts', "import type { Services } from '../services/services.ts';"),
+    example('src/storage/store/keys.ts', "import { drive } from '../group/driver.ts';"),
     example('src/unheard-of/thing.ts', 'export const thing = 1;'),
   ],
   allowed: [
-    example('src/http/endpoints/database.ts', "import { Database } from '../../database/database.ts';"),
-    example('src/leaderless/core/hint-scheduler.ts', "import type { NodeId } from '../../replication/strategy.ts';"),
-    example('src/document/winner.ts', "import { failure } from '../errors/errors.ts';"),
+    example(
+      'src/server/http/endpoints/database.ts',
+      "import { Database } from '../../../storage/database/database.ts';",
+    ),
+    example('src/core/leaderless/hint-scheduler.ts', "import type { NodeId } from '../replication/quorum.ts';"),
+    example('src/core/document/winner.ts', "import { failure } from '../errors/errors.ts';"),
     example('src/node.ts', "import { app } from './http/app.ts';"),
-    example('src/store/keys.test.ts', "import { Database } from '../database/database.ts';"),
+    example('src/storage/store/keys.test.ts', "import { Database } from '../database/database.ts';"),
   ],
   find: findUpwardImports,
 };
@@ -77,12 +83,12 @@ export const noNodeModules: Rule = {
   name: 'browser code imports nothing of Node',
   why: 'pure cores and the client run in the browser and the simulator unchanged',
   broken: [
-    example('src/document/revision.ts', "import { createHash } from 'node:crypto';"),
-    example('src/client/client.ts', "import type { Socket } from 'node:net';"),
+    example('src/core/document/revision.ts', "import { createHash } from 'node:crypto';"),
+    example('src/sdk/client/client.ts', "import type { Socket } from 'node:net';"),
   ],
   allowed: [
-    example('src/runtime/digest.ts', "import { createHash } from 'node:crypto';"),
-    example('src/document/revision.test.ts', "import { createHash } from 'node:crypto';"),
+    example('src/core/runtime/digest.ts', "import { createHash } from 'node:crypto';"),
+    example('src/core/document/revision.test.ts', "import { createHash } from 'node:crypto';"),
   ],
   find: (file) => {
     const folder = layerOf(file.path);
@@ -96,8 +102,8 @@ export const noNodeModules: Rule = {
 export const packagesStayHome: Rule = {
   name: 'a package behind a port is imported by its adapter only',
   why: 'the choice of a store must stay a choice of one file',
-  broken: [example('src/database/apply.ts', "import { ClassicLevel } from 'classic-level';")],
-  allowed: [example('src/store/leveldb-store.ts', "import { ClassicLevel } from 'classic-level';")],
+  broken: [example('src/storage/database/apply.ts', "import { ClassicLevel } from 'classic-level';")],
+  allowed: [example('src/storage/store/leveldb-store.ts', "import { ClassicLevel } from 'classic-level';")],
   find: (file) =>
     file.imports
       .filter(({ specifier }) => Object.hasOwn(packageHomes, specifier))

@@ -24,15 +24,15 @@ export const glossaryWords: Rule = {
   name: 'identifiers speak the glossary',
   why: 'two words for one idea are two ideas to the reader',
   broken: [
-    example('src/http/app.ts', 'export const masterNode = 1;'),
-    example('src/http/app.ts', 'export interface Peer { readonly slave_count: number }'),
-    example('src/document/stem.ts', 'export function pruneLeaves() {}'),
+    example('src/server/http/app.ts', 'export const masterNode = 1;'),
+    example('src/server/http/app.ts', 'export interface Peer { readonly slave_count: number }'),
+    example('src/core/document/stem.ts', 'export function pruneLeaves() {}'),
   ],
   allowed: [
-    example('src/http/app.ts', 'export const mastery = 1;'),
-    example('src/http/app.ts', "export const fromCouch = 'primary';"),
+    example('src/server/http/app.ts', 'export const mastery = 1;'),
+    example('src/server/http/app.ts', "export const fromCouch = 'primary';"),
     // What others call their things is theirs.
-    example('src/http/app.ts', 'call(schema.primaryKey, { primaryKey: 1 });'),
+    example('src/server/http/app.ts', 'call(schema.primaryKey, { primaryKey: 1 });'),
   ],
   find: (file) =>
     file.nodes.flatMap(({ node, parent }) => {
@@ -50,13 +50,13 @@ export const fileNames: Rule = {
   name: 'files and folders are kebab-case and named after an idea',
   why: 'a junk drawer grows where a name promises nothing',
   broken: [
-    example('src/document/revisionGraph.ts', ''),
+    example('src/core/document/revisionGraph.ts', ''),
     example('src/Document/revision.ts', ''),
-    example('src/document/utils.ts', ''),
+    example('src/core/document/utils.ts', ''),
     example('src/helpers/strings.ts', ''),
     example('test/misc.test.ts', ''),
   ],
-  allowed: [example('src/document/revision-graph.test.ts', ''), example('vitest.config.ts', '')],
+  allowed: [example('src/core/document/revision-graph.test.ts', ''), example('vitest.config.ts', '')],
   find: ({ path }) => {
     const names = path.split('/').map((part) => part.replace(/(\.test|\.config|\.d)?\.[cm]?[jt]sx?$/, ''));
     return names.flatMap((name) => {
@@ -70,10 +70,13 @@ export const namedExports: Rule = {
   name: 'exports have names',
   why: 'one thing keeps one name in the whole tree',
   broken: [
-    example('src/http/app.ts', 'export default function app() {}'),
-    example('src/http/app.ts', 'const app = 1; export { app as default };'),
+    example('src/server/http/app.ts', 'export default function app() {}'),
+    example('src/server/http/app.ts', 'const app = 1; export { app as default };'),
   ],
-  allowed: [example('src/http/app.ts', 'export function app() {}'), example('vitest.config.ts', 'export default {};')],
+  allowed: [
+    example('src/server/http/app.ts', 'export function app() {}'),
+    example('vitest.config.ts', 'export default {};'),
+  ],
   find: (file) =>
     file.exportsDefault && !/(^|\/)vite(st)?\.config\.ts$/.test(file.path)
       ? [{ line: 1, message: 'a default export' }]
@@ -84,26 +87,28 @@ export const noBarrels: Rule = {
   name: 'no file only passes on what others export',
   why: 'an import should lead to the code',
   broken: [
-    example('src/http/index.ts', "export * from './app.ts';"),
-    example('src/http/all.ts', "export { app } from './app.ts';\nexport type { Row } from './rows.ts';"),
+    example('src/server/http/index.ts', "export * from './app.ts';"),
+    example('src/server/http/all.ts', "export { app } from './app.ts';\nexport type { Row } from './rows.ts';"),
   ],
   allowed: [example('src/node.ts', "export type { Row } from './http/rows.ts';\nexport function openNode() {}")],
   // The entry `tercet/yjs` exists to pass on a package.
   find: (file) =>
-    file.isBarrel && file.path !== 'src/device/text/yjs.ts' ? [{ line: 1, message: 'a barrel file' }] : [],
+    file.isBarrel && file.path !== 'src/sdk/device/text/yjs.ts' ? [{ line: 1, message: 'a barrel file' }] : [],
 };
 
 export const finishedComments: Rule = {
   name: 'comments promise nothing and silence nothing',
   why: 'a note to come back is never read again; a silenced checker hides the next mistake too',
   broken: [
-    example('src/http/app.ts', '// TODO: later'),
-    example('src/http/app.ts', '/* FIXME */'),
-    example('src/http/app.ts', '// a HACK that works'),
-    example('src/http/app.ts', '// @ts-ignore\nexport const x: number = y;'),
-    example('src/http/app.ts', '/* eslint-disable */'),
+    example('src/server/http/app.ts', '// TODO: later'),
+    example('src/server/http/app.ts', '/* FIXME */'),
+    example('src/server/http/app.ts', '// a HACK that works'),
+    example('src/server/http/app.ts', '// @ts-ignore\nexport const x: number = y;'),
+    example('src/server/http/app.ts', '/* eslint-disable */'),
   ],
-  allowed: [example('src/http/app.ts', "// The todo list of a client may be empty.\nexport const mark = 'TODO';")],
+  allowed: [
+    example('src/server/http/app.ts', "// The todo list of a client may be empty.\nexport const mark = 'TODO';"),
+  ],
   find: (file) =>
     file.comments.flatMap((comment) => {
       const found = /\b(TODO|FIXME|HACK|XXX)\b|@ts-(ignore|nocheck)|eslint-/.exec(comment.value)?.[0];
@@ -115,12 +120,12 @@ export const noDeadCode: Rule = {
   name: 'no code is kept as a comment',
   why: 'git remembers it; the reader should not have to',
   broken: [
-    example('src/http/app.ts', '// const x = compute(1);\nexport const y = 1;'),
-    example('src/http/app.ts', '// if (slow) {\n//   wait();\n// }\nexport const y = 1;'),
+    example('src/server/http/app.ts', '// const x = compute(1);\nexport const y = 1;'),
+    example('src/server/http/app.ts', '// if (slow) {\n//   wait();\n// }\nexport const y = 1;'),
   ],
   allowed: [
-    example('src/http/app.ts', '// One follower is slow; the others go on.'),
-    example('src/http/app.ts', '// The row is { id: [revision] } as CouchDB wants it.'),
+    example('src/server/http/app.ts', '// One follower is slow; the others go on.'),
+    example('src/server/http/app.ts', '// The row is { id: [revision] } as CouchDB wants it.'),
   ],
   find: (file) =>
     lineCommentRuns(file)
@@ -148,7 +153,7 @@ function lineCommentRuns(file: SourceFile): (Finding & { readonly text: string }
 export const parsesAtAll: Rule = {
   name: 'files are whole TypeScript',
   why: 'the rules above see nothing in a file that does not parse',
-  broken: [example('src/http/app.ts', 'export const = 1;')],
-  allowed: [example('src/http/app.ts', 'export const x = 1;')],
+  broken: [example('src/server/http/app.ts', 'export const = 1;')],
+  allowed: [example('src/server/http/app.ts', 'export const x = 1;')],
   find: (file) => file.syntaxErrors.map((message) => ({ line: 1, message })),
 };

@@ -46,15 +46,15 @@ export const termsOfTheField: Rule = {
   name: 'the product names things by the terms of the field',
   why: 'an engineer should need no glossary to read it',
   broken: [
-    example('src/store/keys.ts', 'export function sealValue() {}'),
-    example('src/store/keys.ts', 'class Writer { #nextTurn = 1; }'),
-    example('src/store/keys.ts', 'const read = (wish: string) => 1;'),
-    example('src/store/keys.ts', 'type Verdict = 1;'),
-    example('src/store/stored-marks.ts', ''),
+    example('src/storage/store/keys.ts', 'export function sealValue() {}'),
+    example('src/storage/store/keys.ts', 'class Writer { #nextTurn = 1; }'),
+    example('src/storage/store/keys.ts', 'const read = (wish: string) => 1;'),
+    example('src/storage/store/keys.ts', 'type Verdict = 1;'),
+    example('src/storage/store/stored-marks.ts', ''),
   ],
   allowed: [
-    example('src/store/keys.ts', 'interface Stored { readonly marks: string }'),
-    example('src/store/keys.ts', 'const { marks: fieldVersions, bookmark } = stored;'),
+    example('src/storage/store/keys.ts', 'interface Stored { readonly marks: string }'),
+    example('src/storage/store/keys.ts', 'const { marks: fieldVersions, bookmark } = stored;'),
   ],
   find(file) {
     if (!isProduct(file)) return [];
@@ -70,11 +70,11 @@ export const termsOfTheField: Rule = {
 export const firstComment: Rule = {
   name: 'a file of the product begins with a comment',
   why: 'it tells a stranger what the file is for and who calls it',
-  broken: [example('src/store/keys.ts', "import { a } from './a.ts';\n/** Keys. */\nexport const keys = a;")],
+  broken: [example('src/storage/store/keys.ts', "import { a } from './a.ts';\n/** Keys. */\nexport const keys = a;")],
   allowed: [
-    example('src/store/keys.ts', '/** Keys. */'),
+    example('src/storage/store/keys.ts', '/** Keys. */'),
     example('src/main.ts', '#!/usr/bin/env node\n/** The program. */'),
-    example('src/store/keys.test.ts', ''),
+    example('src/storage/store/keys.test.ts', ''),
   ],
   find: (file) =>
     isProduct(file) && !/^(#!.*\n)?\/\*\*/.test(file.text) ? [{ line: 1, message: 'no first comment' }] : [],

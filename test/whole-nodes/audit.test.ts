@@ -1,7 +1,7 @@
 /** Each change of rights, admins, settings or members has exactly one line in the logs of all nodes, and a refusal has none. */
 
 import { expect, it } from 'vitest';
-import { sha256HexOfText } from '../../src/sharing/shared-database-names.ts';
+import { sha256HexOfText } from '../../src/server/sharing/shared-database-names.ts';
 import { expectToHold } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
 import { Operator } from './operator.ts';

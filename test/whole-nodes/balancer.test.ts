@@ -1,7 +1,7 @@
 /** A device ends up with all that the node at which it waits has announced, whichever replicas answer its pulls. */
 
 import { expect, it } from 'vitest';
-import { memoryStorage, openDevice } from '../../src/device/device.ts';
+import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
 import { Operator } from './operator.ts';
 import { credentialsOf, type World } from './world.ts';

@@ -2,13 +2,13 @@
 
 import { mkdirSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { runAttachmentsCommand } from '../../src/cli/attachments.ts';
-import { runBackupCommand } from '../../src/cli/backup.ts';
-import { runRestoreCommand } from '../../src/cli/restore.ts';
-import { runStatusCommand } from '../../src/cli/status.ts';
-import type { Database } from '../../src/database/database.ts';
-import { contentNameOfObject } from '../../src/objects/content-objects.ts';
-import { databaseKeyKindOf, databaseKeyKinds, databaseNumberOfKey } from '../../src/store/keys.ts';
+import type { Database } from '../../src/storage/database/database.ts';
+import { contentNameOfObject } from '../../src/storage/objects/content-objects.ts';
+import { databaseKeyKindOf, databaseKeyKinds, databaseNumberOfKey } from '../../src/storage/store/keys.ts';
+import { runAttachmentsCommand } from '../../src/tools/cli/attachments.ts';
+import { runBackupCommand } from '../../src/tools/cli/backup.ts';
+import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
+import { runStatusCommand } from '../../src/tools/cli/status.ts';
 import { pointsDirectoryOf } from './backups.ts';
 import { expectToHold, expectToHoldOn } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';

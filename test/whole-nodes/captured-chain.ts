@@ -1,9 +1,9 @@
 /** A chain of points in memory, and the law that its merged pieces are the lines of a full backup. */
 
 import { createHash } from 'node:crypto';
-import { createRunningNodeClient } from '../../src/admin/running-node-client.ts';
-import { AttachmentBucketReader, withBucketContentsInline } from '../../src/backup/points/bucket-references.ts';
-import { parsePiecePosition } from '../../src/database/backup/piece-position.ts';
+import { parsePiecePosition } from '../../src/storage/database/backup/piece-position.ts';
+import { createRunningNodeClient } from '../../src/tools/admin/running-node-client.ts';
+import { AttachmentBucketReader, withBucketContentsInline } from '../../src/tools/backup/points/bucket-references.ts';
 import { linesByDatabase, MemoryChain } from '../support/memory-chain.ts';
 import { admin } from './machines/cluster.ts';
 import { BrokenPromise } from './model/broken-promise.ts';
@@ -54,7 +54,7 @@ export async function expectChainToEqualBackup(
   });
 }
 
-/** Without a session, pieces keep the ancestors that a compaction has dropped (src/backup/capture/README.md). */
+/** Without a session, pieces keep the ancestors that a compaction has dropped (src/tools/backup/capture/README.md). */
 function withHistoriesCutAs(full: string, merged: string): string {
   const history = /"_revisions":{"start":\d+,"ids":\[[^\]]*/g;
   const lengths = Array.from(full.matchAll(history), ([text]) => text.length);

@@ -1,7 +1,7 @@
 /** A database may be deleted at any moment of a request. A run fails at a 500, a logged error or an unhandled rejection. */
 
 import { expect, it } from 'vitest';
-import { replicationStrategyNames } from '../../src/config/strategies.ts';
+import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import { casesOfRun, sizeOfRun } from '../cases.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
 

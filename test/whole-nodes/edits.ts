@@ -1,7 +1,7 @@
 /** The edits that people make, whichever program they use. */
 
 import type { SeededRandom } from '../../simulation/random.ts';
-import { connect, TercetError } from '../../src/client/client.ts';
+import { connect, TercetError } from '../../src/sdk/client/client.ts';
 import type { Revision, Write } from './model/documents.ts';
 import { credentialsOf, type Database, type Person, type World } from './world.ts';
 

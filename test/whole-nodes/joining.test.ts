@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import { runClusterMembershipCommand } from '../../src/cli/node.ts';
-import { runPromoteLeaderCommand } from '../../src/cli/promote.ts';
+import { runClusterMembershipCommand } from '../../src/tools/cli/node.ts';
+import { runPromoteLeaderCommand } from '../../src/tools/cli/promote.ts';
 import { expectToHold } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
 import { promoteLearners } from './members.ts';

@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import { ConflictError, connect, type Database } from '../../src/client/client.ts';
+import { ConflictError, connect, type Database } from '../../src/sdk/client/client.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
 import { admin } from './machines/cluster.ts';
 import { Operator } from './operator.ts';

@@ -5,13 +5,13 @@
 
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import { runPromoteLeaderCommand } from '../../src/cli/promote.ts';
-import { runSwitchStrategyCommand } from '../../src/cli/switch.ts';
-import { unwrapRaftGroupFrame } from '../../src/log/group/group-router.ts';
-import { raftGroupDefaults } from '../../src/log/group/settings.ts';
-import { peerMessageRegistry } from '../../src/peers/messages.ts';
-import { messageBuffersOf, type PeerMessageBytes } from '../../src/peers/peer-frames.ts';
-import { PeerLink, PeerRequestError } from '../../src/peers/peer-link.ts';
+import { unwrapRaftGroupFrame } from '../../src/replication/log/group/group-router.ts';
+import { raftGroupDefaults } from '../../src/replication/log/group/settings.ts';
+import { peerMessageRegistry } from '../../src/replication/peers/messages.ts';
+import { messageBuffersOf, type PeerMessageBytes } from '../../src/replication/peers/peer-frames.ts';
+import { PeerLink, PeerRequestError } from '../../src/replication/peers/peer-link.ts';
+import { runPromoteLeaderCommand } from '../../src/tools/cli/promote.ts';
+import { runSwitchStrategyCommand } from '../../src/tools/cli/switch.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
 import { Operator } from './operator.ts';

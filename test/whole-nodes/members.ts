@@ -1,8 +1,8 @@
 /** The parts of changing members, as docs/operating/members.md has them. The caller holds `Operator.change`. */
 
 import type { SeededRandom } from '../../simulation/random.ts';
-import { runClusterMembershipCommand } from '../../src/cli/node.ts';
-import { OptionsError } from '../../src/config/config.ts';
+import { OptionsError } from '../../src/core/config/config.ts';
+import { runClusterMembershipCommand } from '../../src/tools/cli/node.ts';
 import type { Host } from './machines/host.ts';
 import { Operator } from './operator.ts';
 import { type Answer, isOk, type World } from './world.ts';

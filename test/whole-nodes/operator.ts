@@ -1,8 +1,8 @@
 /** The commands of `tercet`, and the care that the manual asks of an operator. */
 
 import type { SeededRandom } from '../../simulation/random.ts';
-import { runStatusCommand } from '../../src/cli/status.ts';
-import { OptionsError } from '../../src/config/config.ts';
+import { OptionsError } from '../../src/core/config/config.ts';
+import { runStatusCommand } from '../../src/tools/cli/status.ts';
 import { admin } from './machines/cluster.ts';
 import { replaceProperties } from './machines/held-process.ts';
 import type { Host } from './machines/host.ts';

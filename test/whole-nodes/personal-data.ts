@@ -1,7 +1,7 @@
 /** Stores the data of a person in all kinds of places, and erases it as docs/operating/security.md says. */
 
 import type { SeededRandom } from '../../simulation/random.ts';
-import { indexSpanRowsMax } from '../../src/indexes/thread/row-spans.ts';
+import { indexSpanRowsMax } from '../../src/server/indexes/thread/row-spans.ts';
 import type { Host } from './machines/host.ts';
 import type { Replication } from './model/documents.ts';
 import type { World } from './world.ts';

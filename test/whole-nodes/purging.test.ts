@@ -2,8 +2,8 @@
 
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import { runBackupCommand } from '../../src/cli/backup.ts';
-import { runRestoreCommand } from '../../src/cli/restore.ts';
+import { runBackupCommand } from '../../src/tools/cli/backup.ts';
+import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
 import { expectToHold } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
 import { promoteLearners } from './members.ts';

@@ -1,13 +1,13 @@
 /** After a start, a node is ready only once it has what the peers that it can reach had, and it never waits for ever. */
 
 import { afterEach, expect, it, vi } from 'vitest';
-import { AntiEntropyRound } from '../../src/leaderless/anti-entropy/anti-entropy-round.ts';
-import { HintStore } from '../../src/leaderless/hints/hint-store.ts';
-import { RegionManager } from '../../src/multi-leader/regions/region-manager.ts';
-import { MultiLeaderStreamClient } from '../../src/multi-leader/stream/stream-client.ts';
-import { PeerInbox } from '../../src/peers/inbox.ts';
-import { peerMessageRegistry } from '../../src/peers/messages.ts';
-import { PeerRequestError } from '../../src/peers/peer-link.ts';
+import { AntiEntropyRound } from '../../src/replication/leaderless/anti-entropy/anti-entropy-round.ts';
+import { HintStore } from '../../src/replication/leaderless/hints/hint-store.ts';
+import { RegionManager } from '../../src/replication/multi-leader/regions/region-manager.ts';
+import { MultiLeaderStreamClient } from '../../src/replication/multi-leader/stream/stream-client.ts';
+import { PeerInbox } from '../../src/replication/peers/inbox.ts';
+import { peerMessageRegistry } from '../../src/replication/peers/messages.ts';
+import { PeerRequestError } from '../../src/replication/peers/peer-link.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
 import { Operator } from './operator.ts';

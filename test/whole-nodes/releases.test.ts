@@ -2,13 +2,13 @@
 
 import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
-import { runBackupCommand } from '../../src/cli/backup.ts';
-import { runRestoreCommand } from '../../src/cli/restore.ts';
-import { MemberReleases } from '../../src/cluster/member-releases.ts';
-import { PeerInbox } from '../../src/peers/inbox.ts';
-import { peerMessageRegistry } from '../../src/peers/messages.ts';
-import { PeerLink, PeerRequestError } from '../../src/peers/peer-link.ts';
-import { packageVersion } from '../../src/runtime/version.ts';
+import { packageVersion } from '../../src/core/runtime/version.ts';
+import { MemberReleases } from '../../src/replication/cluster/member-releases.ts';
+import { PeerInbox } from '../../src/replication/peers/inbox.ts';
+import { peerMessageRegistry } from '../../src/replication/peers/messages.ts';
+import { PeerLink, PeerRequestError } from '../../src/replication/peers/peer-link.ts';
+import { runBackupCommand } from '../../src/tools/cli/backup.ts';
+import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
 import { Operator } from './operator.ts';

@@ -1,12 +1,12 @@
 /** Searches every key and value that the nodes have stored, with their indexes, for texts that should be erased. */
 
 import { cpSync, existsSync, rmSync } from 'node:fs';
-import { loadCollationTable } from '../../src/indexes/thread/collation.ts';
-import { SortKeyEncoder } from '../../src/query/sort-key.ts';
-import { TextCollationEncoder } from '../../src/query/text-collation.ts';
-import { openIndexLevelDb } from '../../src/store/index-leveldb.ts';
-import { behindAllLevelDbKeys } from '../../src/store/leveldb-open.ts';
-import type { StoreEntry } from '../../src/store/store.ts';
+import { SortKeyEncoder } from '../../src/core/query/sort-key.ts';
+import { TextCollationEncoder } from '../../src/core/query/text-collation.ts';
+import { loadCollationTable } from '../../src/server/indexes/thread/collation.ts';
+import { openIndexLevelDb } from '../../src/storage/store/index-leveldb.ts';
+import { behindAllLevelDbKeys } from '../../src/storage/store/leveldb-open.ts';
+import type { StoreEntry } from '../../src/storage/store/store.ts';
 import type { Host } from './machines/host.ts';
 import { BrokenPromise } from './model/broken-promise.ts';
 import type { World } from './world.ts';

@@ -1,7 +1,7 @@
 /** Reads whole replicas over HTTP, and compares them. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { bucketChunkBytes } from '../../src/objects/content-objects.ts';
+import { bucketChunkBytes } from '../../src/storage/objects/content-objects.ts';
 import type { Host } from './machines/host.ts';
 import { BrokenPromise } from './model/broken-promise.ts';
 import { type Revision, tokensOf } from './model/documents.ts';

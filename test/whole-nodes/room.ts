@@ -1,7 +1,7 @@
 /** The programs that keep one database open until the end of a run, and so get its changes in batches. */
 
 import type { SeededRandom } from '../../simulation/random.ts';
-import { connect, RequestError } from '../../src/client/client.ts';
+import { connect, RequestError } from '../../src/sdk/client/client.ts';
 import { Traffic } from '../traffic.ts';
 import { deviceOf } from './devices.ts';
 import type { Revision } from './model/documents.ts';

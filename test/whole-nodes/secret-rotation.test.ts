@@ -1,9 +1,9 @@
 /** The two rolling restarts that replace the secret, under steady requests of a person who is signed in by a cookie. */
 
 import { expect, it } from 'vitest';
-import { signPeerRequest } from '../../src/access/peer-proof.ts';
-import { runStatusCommand } from '../../src/cli/status.ts';
-import { peerProofToHeaders } from '../../src/runtime/peer-proof-headers.ts';
+import { peerProofToHeaders } from '../../src/core/runtime/peer-proof-headers.ts';
+import { signPeerRequest } from '../../src/server/access/peer-proof.ts';
+import { runStatusCommand } from '../../src/tools/cli/status.ts';
 import { expectToHold } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
 import { Operator } from './operator.ts';

@@ -1,6 +1,6 @@
 /** Starts the cluster of a run, and makes its people and databases as the manual says. */
 
-import { sha256HexOfText } from '../../src/sharing/shared-database-names.ts';
+import { sha256HexOfText } from '../../src/server/sharing/shared-database-names.ts';
 import type { DatabaseLayout, Layout } from './layout.ts';
 import { Operator } from './operator.ts';
 import { credentialsOf, type Person, people, type World } from './world.ts';

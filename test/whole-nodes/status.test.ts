@@ -1,7 +1,7 @@
 /** Status, metrics, probes and the work of every second visit one database of each kind, however many there are. */
 
 import { expect, it, vi } from 'vitest';
-import { Databases } from '../../src/database/databases.ts';
+import { Databases } from '../../src/storage/database/databases.ts';
 import { expectToHold } from './expect-to-hold.ts';
 import { Operator } from './operator.ts';
 import type { World } from './world.ts';

@@ -1,8 +1,8 @@
 /** Each replica frees attachments at its own time, and no replica ever lacks one that a document has. */
 
 import { expect, it } from 'vitest';
-import { runPromoteLeaderCommand } from '../../src/cli/promote.ts';
-import type { Database } from '../../src/database/database.ts';
+import type { Database } from '../../src/storage/database/database.ts';
+import { runPromoteLeaderCommand } from '../../src/tools/cli/promote.ts';
 import { documentEdit } from '../support/memory-database.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';

@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import { runPromoteLeaderCommand } from '../../src/cli/promote.ts';
+import { runPromoteLeaderCommand } from '../../src/tools/cli/promote.ts';
 import { expectToHold } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
 import { changeMembers, promoteLearners } from './members.ts';

@@ -5,10 +5,10 @@
 
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import { runSwitchStrategyCommand } from '../../src/cli/switch.ts';
-import { connect } from '../../src/client/client.ts';
-import { newSharedDatabaseName } from '../../src/client/shared-database-names.ts';
-import { followTemplate } from '../../src/worker/worker.ts';
+import { connect } from '../../src/sdk/client/client.ts';
+import { newSharedDatabaseName } from '../../src/sdk/client/shared-database-names.ts';
+import { followTemplate } from '../../src/sdk/worker/worker.ts';
+import { runSwitchStrategyCommand } from '../../src/tools/cli/switch.ts';
 import { isLong } from '../cases.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
 import { Operator } from './operator.ts';

@@ -1,7 +1,7 @@
 /** A worker that follows a template with `followTemplate`, and the record of what it has finished. */
 
-import { connect } from '../../src/client/client.ts';
-import { followTemplate, type TemplateChange } from '../../src/worker/worker.ts';
+import { connect } from '../../src/sdk/client/client.ts';
+import { followTemplate, type TemplateChange } from '../../src/sdk/worker/worker.ts';
 import { credentialsOf, type World } from './world.ts';
 
 type Change = TemplateChange<Record<string, unknown>>;

@@ -2,8 +2,8 @@
 
 import { digest128 } from '../../../simulation/digest.ts';
 import type { LabRun } from '../../../simulation/laboratory/run.ts';
-import type { MerkleTreeRequest } from '../../../src/leaderless/core/anti-entropy.ts';
-import { hashDocumentId, merkleBucketOf, merkleTreeFanOut } from '../../../src/leaderless/core/merkle-buckets.ts';
+import type { MerkleTreeRequest } from '../../../src/core/leaderless/anti-entropy.ts';
+import { hashDocumentId, merkleBucketOf, merkleTreeFanOut } from '../../../src/core/leaderless/merkle-buckets.ts';
 
 export const levels = 4;
 const stalled = 500_000;

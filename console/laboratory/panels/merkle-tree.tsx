@@ -1,7 +1,7 @@
 /** The hash tree of anti-entropy, as far as two replicas have gone down it. */
 
 import { dictionary } from '../../../examples/shared/language.ts';
-import { merkleTreeFanOut } from '../../../src/leaderless/core/merkle-buckets.ts';
+import { merkleTreeFanOut } from '../../../src/core/leaderless/merkle-buckets.ts';
 import { type Comparison, levels } from '../experiment/comparison.ts';
 import { listOf } from '../experiment/names.ts';
 import type { Player } from '../theatre/player.ts';

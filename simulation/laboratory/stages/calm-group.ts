@@ -1,4 +1,4 @@
-import { type RaftOptions, raftDefaults } from '../../../src/log/group/raft/state.ts';
+import { type RaftOptions, raftDefaults } from '../../../src/replication/log/group/raft/state.ts';
 import { noCanary } from '../../canaries.ts';
 import { SimulatedCluster } from '../../cluster.ts';
 import type { SimulatedWorld } from '../../world.ts';

@@ -1,5 +1,5 @@
-import { generationOf, type RevisionId } from '../../../src/document/graph/revision.ts';
-import type { RevisionGraph } from '../../../src/document/graph/revision-graph.ts';
+import { generationOf, type RevisionId } from '../../../src/core/document/graph/revision.ts';
+import type { RevisionGraph } from '../../../src/core/document/graph/revision-graph.ts';
 import type { ShownRevision } from '../happening.ts';
 
 const revisionsMax = 12;

@@ -1,8 +1,8 @@
 /** Puts a bug into the product by replacing one method of a class, so that shipped code needs no hook. */
 
-import { Database } from '../../../src/database/database.ts';
-import type { DocumentEdit } from '../../../src/database/model.ts';
-import type { WriteBatch } from '../../../src/database/writing/write-batch.ts';
+import { Database } from '../../../src/storage/database/database.ts';
+import type { DocumentEdit } from '../../../src/storage/database/model.ts';
+import type { WriteBatch } from '../../../src/storage/database/writing/write-batch.ts';
 import { replaceProperties } from '../machines/held-process.ts';
 
 export interface PlantedBug {

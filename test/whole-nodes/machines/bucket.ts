@@ -2,9 +2,13 @@
 
 import { join } from 'node:path';
 import type { SeededRandom } from '../../../simulation/random.ts';
-import { createDirectoryObjectStore } from '../../../src/objects/directory-object-store.ts';
-import { type ObjectRequestOptions, type ObjectStore, ObjectStoreError } from '../../../src/objects/object-store.ts';
-import { sleepUnlessAborted } from '../../../src/runtime/sleep.ts';
+import { sleepUnlessAborted } from '../../../src/core/runtime/sleep.ts';
+import { createDirectoryObjectStore } from '../../../src/storage/objects/directory-object-store.ts';
+import {
+  type ObjectRequestOptions,
+  type ObjectStore,
+  ObjectStoreError,
+} from '../../../src/storage/objects/object-store.ts';
 import type { HeldTime } from './held-time.ts';
 
 /** `lossy`: the store does its work, and the answer is lost. `refusing`: as with an expired token. */

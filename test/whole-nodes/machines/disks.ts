@@ -2,9 +2,13 @@
 
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
-import { type LevelDbStore, openLevelDbStore } from '../../../src/store/leveldb-store.ts';
-import { createMemoryStore, type MemoryStore, type MemoryStoreOptions } from '../../../src/store/memory-store.ts';
-import type { KeyValueStore, StoreEntry } from '../../../src/store/store.ts';
+import { type LevelDbStore, openLevelDbStore } from '../../../src/storage/store/leveldb-store.ts';
+import {
+  createMemoryStore,
+  type MemoryStore,
+  type MemoryStoreOptions,
+} from '../../../src/storage/store/memory-store.ts';
+import type { KeyValueStore, StoreEntry } from '../../../src/storage/store/store.ts';
 
 export interface Disk {
   /** The store for the next node. */

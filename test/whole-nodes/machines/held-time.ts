@@ -4,9 +4,9 @@
  */
 
 import { EventQueue } from '../../../simulation/event-queue.ts';
-import type { Clock } from '../../../src/runtime/ports.ts';
-import { sleepOnClock } from '../../../src/runtime/sleep.ts';
-import { drainMicrotasks } from '../../../src/runtime/time-slices.ts';
+import type { Clock } from '../../../src/core/runtime/ports.ts';
+import { sleepOnClock } from '../../../src/core/runtime/sleep.ts';
+import { drainMicrotasks } from '../../../src/core/runtime/time-slices.ts';
 
 const { setImmediate: realImmediate, setTimeout: realTimeout } = globalThis;
 

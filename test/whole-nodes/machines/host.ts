@@ -2,11 +2,11 @@
 
 import { join } from 'node:path';
 import type { SeededRandom } from '../../../simulation/random.ts';
-import { bytesWrittenByOperations } from '../../../src/database/storage/storage-usage.ts';
+import type { Logger } from '../../../src/core/runtime/logger.ts';
 import { type NodeOptions, openNode, type TercetNode } from '../../../src/node.ts';
-import type { Logger } from '../../../src/runtime/logger.ts';
-import type { KeyValueStore, StoreEntry } from '../../../src/store/store.ts';
-import { withNodePlatform } from '../../../src/wiring/host-machine.ts';
+import { withNodePlatform } from '../../../src/server/wiring/host-machine.ts';
+import { bytesWrittenByOperations } from '../../../src/storage/database/storage/storage-usage.ts';
+import type { KeyValueStore, StoreEntry } from '../../../src/storage/store/store.ts';
 import { clocksDifferMsMax } from '../model/documents.ts';
 import type { Bucket } from './bucket.ts';
 import { type Disk, LevelDbDisk, MemoryDisk } from './disks.ts';

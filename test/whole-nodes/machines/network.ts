@@ -6,8 +6,8 @@
 import { Agent } from 'node:http';
 import { Duplex } from 'node:stream';
 import type { SeededRandom } from '../../../simulation/random.ts';
-import type { Clock } from '../../../src/runtime/ports.ts';
-import type { NodePlatform } from '../../../src/wiring/host-machine.ts';
+import type { Clock } from '../../../src/core/runtime/ports.ts';
+import type { NodePlatform } from '../../../src/server/wiring/host-machine.ts';
 
 type Packet = Buffer | 'open' | 'end' | 'reset';
 

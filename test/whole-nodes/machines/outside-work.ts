@@ -7,7 +7,7 @@ import fs from 'node:fs';
 import { createRequire } from 'node:module';
 import { Worker } from 'node:worker_threads';
 import zlib from 'node:zlib';
-import { WorkerThread } from '../../../src/runtime/thread.ts';
+import { WorkerThread } from '../../../src/core/runtime/thread.ts';
 import type { HeldTime } from './held-time.ts';
 
 type Call = (this: unknown, ...given: unknown[]) => unknown;

@@ -1,6 +1,6 @@
 /** Which requests ask for a change that the manual promises an audit line for, and what that line names. For audit-log.ts. */
 
-import { listGrantedRights } from '../../../src/access/database-security.ts';
+import { listGrantedRights } from '../../../src/server/access/database-security.ts';
 
 export interface AskedChange {
   /** The line has one of these. */

@@ -1,6 +1,6 @@
 /** The operator takes a backup, and restores one of its databases under another name. */
 
-import { runRestoreCommand } from '../../../src/cli/restore.ts';
+import { runRestoreCommand } from '../../../src/tools/cli/restore.ts';
 import { takeBackup, takeBackupAtRest } from '../backups.ts';
 import { BrokenPromise } from '../model/broken-promise.ts';
 import { Operator } from '../operator.ts';

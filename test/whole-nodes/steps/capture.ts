@@ -1,6 +1,6 @@
 /** A continuous backup takes some points while other steps go on. At the end, its pieces have to equal a full backup line by line. */
 
-import { NodeAdminRequestError } from '../../../src/admin/running-node-client.ts';
+import { NodeAdminRequestError } from '../../../src/tools/admin/running-node-client.ts';
 import { expectChainToEqualBackup, openChain } from '../captured-chain.ts';
 import { BrokenPromise } from '../model/broken-promise.ts';
 import type { Step } from '../steps.ts';

@@ -1,7 +1,7 @@
 /** The operator makes another node the leader, while an admin changes server admins, roles or settings. */
 
 import type { SeededRandom } from '../../../simulation/random.ts';
-import { runPromoteLeaderCommand } from '../../../src/cli/promote.ts';
+import { runPromoteLeaderCommand } from '../../../src/tools/cli/promote.ts';
 import { Operator } from '../operator.ts';
 import type { Step } from '../steps.ts';
 import { textOf, type World } from '../world.ts';

@@ -1,6 +1,6 @@
 /** The operator moves the large attachments into the bucket, sometimes after moving them all back. People go on attaching. */
 
-import { runAttachmentsCommand } from '../../../src/cli/attachments.ts';
+import { runAttachmentsCommand } from '../../../src/tools/cli/attachments.ts';
 import { Operator } from '../operator.ts';
 import type { Step } from '../steps.ts';
 import { step as attach } from './attach.ts';

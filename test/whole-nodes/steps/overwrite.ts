@@ -1,6 +1,6 @@
 /** The operator takes a wrong write back, with `tercet restore --overwrite`. People go on writing, and their devices follow by sync. */
 
-import { runRestoreCommand } from '../../../src/cli/restore.ts';
+import { runRestoreCommand } from '../../../src/tools/cli/restore.ts';
 import { someBackup } from '../backups.ts';
 import { BrokenPromise } from '../model/broken-promise.ts';
 import { Operator } from '../operator.ts';

@@ -6,7 +6,7 @@
  */
 
 import type { SeededRandom } from '../../../simulation/random.ts';
-import { runStatusCommand } from '../../../src/cli/status.ts';
+import { runStatusCommand } from '../../../src/tools/cli/status.ts';
 import type { ProxyRules } from '../../faulty-proxy.ts';
 import { editOf, readAndWrite } from '../edits.ts';
 import { drawReplication } from '../layout.ts';

@@ -1,6 +1,6 @@
 /** The operator restores a backup into a database in use. That loses nothing newer, and revives nothing. */
 
-import { runRestoreCommand } from '../../../src/cli/restore.ts';
+import { runRestoreCommand } from '../../../src/tools/cli/restore.ts';
 import { someBackup } from '../backups.ts';
 import { Operator } from '../operator.ts';
 import type { Step } from '../steps.ts';

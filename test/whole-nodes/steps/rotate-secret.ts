@@ -1,6 +1,6 @@
 /** The operator gives the cluster a new secret, by the two rolling restarts of docs/operating/security.md. */
 
-import { runStatusCommand } from '../../../src/cli/status.ts';
+import { runStatusCommand } from '../../../src/tools/cli/status.ts';
 import { Operator } from '../operator.ts';
 import type { Step } from '../steps.ts';
 import { isOk, textOf } from '../world.ts';

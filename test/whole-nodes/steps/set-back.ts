@@ -1,6 +1,6 @@
 /** The operator sets a database back to a backup, with `tercet restore --replace`. */
 
-import { runRestoreCommand } from '../../../src/cli/restore.ts';
+import { runRestoreCommand } from '../../../src/tools/cli/restore.ts';
 import { someBackup } from '../backups.ts';
 import { Operator } from '../operator.ts';
 import type { Step } from '../steps.ts';

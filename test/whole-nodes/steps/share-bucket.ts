@@ -1,7 +1,7 @@
 /** Somebody starts a second cluster with the same prefix. It keeps its files on its disk, and neither writes nor sweeps there. */
 
-import { readBucketOwner } from '../../../src/bucket/owner-object.ts';
-import { runAttachmentsCommand } from '../../../src/cli/attachments.ts';
+import { readBucketOwner } from '../../../src/server/bucket/owner-object.ts';
+import { runAttachmentsCommand } from '../../../src/tools/cli/attachments.ts';
 import { BrokenPromise } from '../model/broken-promise.ts';
 import { Operator } from '../operator.ts';
 import { contentOf } from '../replicas.ts';

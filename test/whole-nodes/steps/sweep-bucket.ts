@@ -1,9 +1,9 @@
 /** The operator sweeps the bucket twice, a day apart. In the end, the bucket has all that documents and points name. */
 
 import type { SeededRandom } from '../../../simulation/random.ts';
-import { PointArchive } from '../../../src/backup/points/point-archive.ts';
-import { runAttachmentsCommand } from '../../../src/cli/attachments.ts';
-import { createDirectoryObjectStore } from '../../../src/objects/directory-object-store.ts';
+import { createDirectoryObjectStore } from '../../../src/storage/objects/directory-object-store.ts';
+import { PointArchive } from '../../../src/tools/backup/points/point-archive.ts';
+import { runAttachmentsCommand } from '../../../src/tools/cli/attachments.ts';
 import { pointsDirectoryOf } from '../backups.ts';
 import { Operator } from '../operator.ts';
 import { contentOf } from '../replicas.ts';

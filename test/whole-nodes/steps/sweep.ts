@@ -1,7 +1,7 @@
 /** Two hours pass, so that nodes sweep attachments while others write. In the end each disk has exactly those that its leaves name. */
 
-import { attachmentStubsOfKeyValuePair } from '../../../src/database/storage/compaction.ts';
-import { decodeDocumentHead } from '../../../src/database/storage/records.ts';
+import { attachmentStubsOfKeyValuePair } from '../../../src/storage/database/storage/compaction.ts';
+import { decodeDocumentHead } from '../../../src/storage/database/storage/records.ts';
 import {
   blobDigestOfKey,
   DatabaseKeyBuilder,
@@ -10,7 +10,7 @@ import {
   databaseNumberOfKey,
   documentIdOfKey,
   storeKeyToString,
-} from '../../../src/store/keys.ts';
+} from '../../../src/storage/store/keys.ts';
 import type { Host } from '../machines/host.ts';
 import { Operator } from '../operator.ts';
 import type { Step } from '../steps.ts';

@@ -1,6 +1,6 @@
 /** The operator gives a database another strategy, and sometimes takes that back. */
 
-import { runSwitchStrategyCommand } from '../../../src/cli/switch.ts';
+import { runSwitchStrategyCommand } from '../../../src/tools/cli/switch.ts';
 import { drawReplication, withFields } from '../layout.ts';
 import { BrokenPromise } from '../model/broken-promise.ts';
 import { Operator } from '../operator.ts';

@@ -1,6 +1,6 @@
 /** Replicas with the production rounds of reads and writes. The first N nodes are owners, and the others forward requests. */
 
-import type { RevisionId } from '../../../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../../../src/core/document/graph/revision.ts';
 import { LeaderlessCluster } from '../../../leaderless/cluster.ts';
 import type { LeaderlessNode } from '../../../leaderless/leaderless-node.ts';
 import type { ToldRevision } from '../../../leaderless/messages.ts';

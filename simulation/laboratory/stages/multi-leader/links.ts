@@ -3,7 +3,7 @@
  * greet each other, which tells the core whether changes still pass through all of them.
  */
 
-import { SourceRegionChooser } from '../../../../src/multi-leader/core/topology.ts';
+import { SourceRegionChooser } from '../../../../src/replication/multi-leader/core/topology.ts';
 import type { SimulatedReplication } from '../../../regions/replication.ts';
 import type { NodeProcess } from '../../../simulated-node.ts';
 import type { LabStrategySettings } from '../../setup.ts';

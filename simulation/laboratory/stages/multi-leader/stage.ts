@@ -3,7 +3,7 @@
  * node. Revision graphs, winners and merges are production code, too.
  */
 
-import type { RevisionId } from '../../../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../../../src/core/document/graph/revision.ts';
 import type { ReplicationEndpointNames, SimulatedEdit, SimulatedReplicaContent } from '../../../regions/content.ts';
 import { RegionCommandLedger } from '../../../regions/ledger.ts';
 import { replicatorOptions } from '../../../regions/pace.ts';

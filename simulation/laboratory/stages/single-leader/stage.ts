@@ -1,9 +1,9 @@
 /** A group with the production Raft core and driver. As in production, a node forwards writes, and waits a while for a leader. */
 
-import type { PendingClusterJoins } from '../../../../src/log/group/joining.ts';
-import { nodeNameOfNodeId } from '../../../../src/log/group/node-id.ts';
-import type { AckPolicy } from '../../../../src/log/group/raft/ack-policy.ts';
-import type { NodeId } from '../../../../src/replication/replication-core.ts';
+import type { NodeId } from '../../../../src/core/replication/replication-core.ts';
+import type { PendingClusterJoins } from '../../../../src/replication/log/group/joining.ts';
+import { nodeNameOfNodeId } from '../../../../src/replication/log/group/node-id.ts';
+import type { AckPolicy } from '../../../../src/replication/log/group/raft/ack-policy.ts';
 import type { SimulatedCluster } from '../../../cluster.ts';
 import { absent } from '../../../history.ts';
 import type { SimulatedNode } from '../../../simulated-node.ts';

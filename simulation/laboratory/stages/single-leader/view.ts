@@ -1,7 +1,7 @@
 /** Translates the states and messages of a group. A term is called an epoch here. */
 
-import type { RaftLogEntry } from '../../../../src/log/group/raft/log-entry.ts';
-import type { RaftMessage } from '../../../../src/log/group/raft/messages.ts';
+import type { RaftLogEntry } from '../../../../src/replication/log/group/raft/log-entry.ts';
+import type { RaftMessage } from '../../../../src/replication/log/group/raft/messages.ts';
 import { decodeCommand, type NodeEnvelope } from '../../../commands.ts';
 import { absent } from '../../../history.ts';
 import type { SimulatedNode } from '../../../simulated-node.ts';

@@ -1,8 +1,0 @@
-/** Tells the routing and `_purge` whether a node brings the data of a replica that was replaced (replicator/create-endpoints.ts). */
-
-import { deposedLeaderRevisionsHeader } from '../../database/writing/late-revision.ts';
-import type { HttpExchange } from '../exchange/exchange.ts';
-
-export function isOfMovingReplica(exchange: HttpExchange): boolean {
-  return exchange.principal.isPeer && exchange.header(deposedLeaderRevisionsHeader) !== undefined;
-}

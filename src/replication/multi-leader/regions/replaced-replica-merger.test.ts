@@ -1,0 +1,61 @@
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { openTestDatabases, writeDocument } from '../../../../test/support/memory-database.ts';
+import { systemClock } from '../../../core/runtime/system-clock.ts';
+import type { ReplicationRequest } from '../../replicator/replication-request.ts';
+import { ReplacedReplicaMerger } from './replaced-replica-merger.ts';
+import { ReplacedReplicaTracker } from './replaced-replica-tracker.ts';
+
+test('documents of a deleted database do not move into a new one of its name', async () => {
+  const databases = await openTestDatabases();
+  const kept = { strategy: 'multi-leader', movesInto: 'notes' } as const;
+  const placed = { incarnation: 'a'.repeat(16) };
+  await databases.create('notes', {
+    ...placed,
+    replication: { strategy: 'multi-leader', reference: 9, identity: 'new', region: 'n1#a' },
+  });
+  await databases.create('notes-local-1', { ...placed, replication: { ...kept, movesIntoIdentity: 'old' } });
+  await databases.create('notes-local-2', { ...placed, replication: { ...kept, movesIntoIdentity: 'new' } });
+  for (const name of ['notes-local-1', 'notes-local-2']) await writeDocument(databases.get(name), 'own', {});
+  const moved: unknown[] = [];
+  const movingIn = new ReplacedReplicaMerger({
+    databases,
+    moving: new ReplacedReplicaTracker(databases),
+    scheduler: {
+      add: ({ source }: ReplicationRequest) => {
+        moved.push(source);
+      },
+      jobIdOf: () => '',
+    } as never,
+    clock: systemClock,
+    log: { info: () => {}, warn: () => {}, error: () => {} },
+    onDefect: () => {},
+  });
+  movingIn.start();
+  await movingIn.close();
+  expect(moved).toEqual([{ kind: 'local', name: 'notes-local-2' }]);
+});
+
+test('many replicas move a few at a time, until all are gone', async () => {
+  const databases = await openTestDatabases();
+  const [strategy, incarnation] = ['multi-leader', 'a'.repeat(16)] as const;
+  for (let reference = 1; reference <= 100; reference += 1) {
+    const name = `person-${reference}`;
+    await databases.create(name, { incarnation, replication: { strategy, reference, identity: name, region: 'n1#a' } });
+    const replication = { strategy, movesInto: name, movesIntoIdentity: name };
+    await writeDocument(await databases.create(`${name}-local-1`, { incarnation, replication }), 'own', {});
+  }
+  const add = vi.fn((_request, _origin, onEnd) => setImmediate(onEnd, { outcome: { kind: 'completed' } }));
+  const movingIn = new ReplacedReplicaMerger({
+    databases,
+    moving: new ReplacedReplicaTracker(databases),
+    scheduler: { add, jobIdOf: () => '' } as never,
+    clock: systemClock,
+    log: { info: () => {}, warn: () => {}, error: () => {} },
+    onDefect: (error) => expect.fail(String(error)),
+  });
+  onTestFinished(() => movingIn.close());
+  movingIn.start();
+  expect(add).toHaveBeenCalledTimes(32);
+  await vi.waitUntil(() => databases.count === 100, { timeout: 20_000 });
+  expect(add).toHaveBeenCalledTimes(100);
+});

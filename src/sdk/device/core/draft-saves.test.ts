@@ -1,0 +1,42 @@
+import { expect, it } from 'vitest';
+import type { RevisionId } from '../../../core/document/graph/revision.ts';
+import { textMergeFunctions } from '../../../core/document/text/text-merge-rule.ts';
+import { portableDigest128 as digest } from '../../client/sha256.ts';
+import { type DeviceDocumentEntry, deviceEntryLiveLeaves } from './document-entry.ts';
+import { applyDraftSaveToDeviceEntry } from './draft-saves.ts';
+import { createFieldMerger } from './field-merger.ts';
+
+it.each([
+  ['tea ham\n', 'tea ham\n', 'tea ham\n\n'],
+  ['tea\n ham', 'tea\n ham', 'tea\n\n ham'],
+  ['hot tea ham\n', 'tea ham\n', 'hot tea ham\n\n'],
+  ['tea ham\neggs', 'tea ham\neggs', 'tea ham\neggs'],
+  ['tea ham roll', 'tea ham\neggs', 'tea ham roll\neggs'],
+])('a plain draft with %j that meets %j during its save has %j', (typed, arrived, both) => {
+  const [merger, rule] = [createFieldMerger('ann'), textMergeFunctions];
+  const context = { digest, merger, rule, ms: 0, user: 'ann', writer: 'ann' };
+  const empty: DeviceDocumentEntry = { id: 'a', history: '', sides: 0, versions: [] };
+  const first = applyDraftSaveToDeviceEntry(
+    empty,
+    { id: 'a', rev: undefined, seen: '{}', wanted: '{"text":"tea ham"}' },
+    context,
+  );
+  const seen = deviceEntryLiveLeaves(first.entry)[0]!.body;
+  const write = (entry: DeviceDocumentEntry, text: string) =>
+    applyDraftSaveToDeviceEntry(
+      entry,
+      { id: 'a', rev: first.rev, seen, wanted: JSON.stringify({ ...JSON.parse(seen), text }) },
+      context,
+    ).entry;
+  const sides = deviceEntryLiveLeaves(write(write(first.entry, arrived), typed));
+  expect(sides.map(({ body }) => JSON.parse(body).text)).toEqual([both]);
+});
+
+it('a draft that is typed back before any node has its saves leaves no revision', () => {
+  const context = { digest, merger: createFieldMerger(), rule: undefined, ms: 0, user: 'ann', writer: 'ann' };
+  const [rev, seen, wanted] = ['1-a' as RevisionId, '{"n":0}', '{"n":1}'];
+  const before: DeviceDocumentEntry = { id: 'a', history: rev, sides: 1, versions: [{ rev, body: seen }] };
+  const typed = applyDraftSaveToDeviceEntry(before, { id: 'a', rev, seen, wanted, step: ['draft', 1] }, context);
+  const back = { id: 'a', rev: typed.rev, seen: wanted, wanted: seen, step: ['draft', 2] as const };
+  expect(applyDraftSaveToDeviceEntry(typed.entry, back, context).entry).toMatchObject({ ...before, unsent: undefined });
+});

@@ -1,0 +1,225 @@
+/**
+ * Applies a save of an edited document to the browser's offline replica, although the document may have changed since
+ * the person saw it. `DeviceReplica` calls it for drafts (autosave) and for `save`.
+ *
+ *     seen {title: A, n: 1}   changed title: B   present {title: A, n: 2}  →  {title: B, n: 2} follows the present revision
+ *                                                present {title: C, n: 1}  →  {title: B, n: 1} follows the seen one: a conflict
+ *
+ * A draft saves several times a second. Each save replaces the one before it until that is offered to a node, so an hour of
+ * typing without a network makes one revision.
+ *
+ * Counters and sets take the difference between the seen and the wanted value. A save that changes nothing writes nothing, unless it
+ * undoes a deletion: it names no field, or the deletion is the person's own. A save of a deleted document goes on from the last
+ * version that the tab has had of it.
+ */
+
+import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
+import { buildRevisionGraph, findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
+import type { JsonObject } from '../../../core/document/json/json-values.ts';
+import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
+import { parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
+import {
+  type DeviceDocumentEntry,
+  type DeviceDocumentVersion,
+  type DeviceWriteContext,
+  findDescendantLeaf,
+  findRevisionInDeviceEntry,
+  mergeSidesByRule,
+  presentRevisionOf,
+  recordsFieldVersions,
+  replaceDeviceEntryGraph,
+} from './document-entry.ts';
+import { applyDeviceEdit, canonicalDocumentBodyOf, type DeviceEdit, parentRevisionsForEdit } from './edits.ts';
+import { applyOwnEdit, changesNothing } from './own-edits.ts';
+import { reinstateRefusedEdit } from './pulled-documents.ts';
+
+export interface DraftSave {
+  readonly id: string;
+  /** The revision and the body that the person saw. */
+  readonly rev: RevisionId | undefined;
+  readonly seen: string;
+  readonly wanted: string;
+  /** A save of a draft counts once, although another tab may repeat it. */
+  readonly step?: readonly [draft: string, number: number];
+  /** The fields that a call of `save` has given. */
+  readonly named?: readonly string[];
+  readonly earlier?: EarlierSave | undefined;
+  /** The version that the person saw, which the replica loses when the document leaves its selector. */
+  readonly shown?: SyncedRevision | undefined;
+  /** Nobody can tell what the save changes, so it becomes a side of its own. */
+  readonly isClash?: boolean;
+}
+
+/** The last save since the person saw `rev`. The `seen` of the next one has its changes. */
+export interface EarlierSave {
+  /** The body of `rev`. */
+  readonly first: string;
+  /** It may also have changes of others, which the person has not seen. */
+  readonly version: DeviceDocumentVersion;
+}
+
+interface Saved {
+  readonly entry: DeviceDocumentEntry;
+  /** The revision that has the changes, or an ancestor of it. */
+  readonly rev: RevisionId | undefined;
+  /** Whether it also has changes that the person has not seen. */
+  readonly isMerged?: boolean;
+  readonly version?: DeviceDocumentVersion | undefined;
+}
+
+const draftsMax = 8;
+
+export function applyDraftSaveToDeviceEntry(
+  before: DeviceDocumentEntry,
+  given: DraftSave,
+  context: DeviceWriteContext,
+): Saved {
+  const saving = { ...given, rev: presentRevisionOf(before, given.rev) };
+  const { step } = saving;
+  const { saves = [] } = before;
+  const isRepeat = step && saves.some(([draft, number]) => draft === step[0] && number >= step[1]);
+  if (isRepeat) return { entry: before, rev: saving.rev };
+  const { entry, rev } = applySave(before, saving, context);
+  const version = findRevisionInDeviceEntry(entry, rev);
+  const isMerged = plainBody(version?.body) !== plainBody(saving.wanted);
+  const others = saves.filter(([draft]) => draft !== step?.[0]);
+  const counted = step ? { ...entry, saves: [step, ...others].slice(0, draftsMax) } : entry;
+  return { entry: mergeSidesByRule(counted, context), rev, isMerged, version };
+}
+
+function plainBody(body = '{}'): string {
+  return canonicalDocumentBodyOf({ ...JSON.parse(body), yjs: undefined });
+}
+
+function applySave(entry: DeviceDocumentEntry, saving: DraftSave, context: DeviceWriteContext): Saved {
+  const refused = entry.refused?.find(({ rev }) => rev === saving.rev);
+  if (!refused || lastSaveIn(entry, saving)) return applyToDocument(entry, saving, context);
+  const { attachments, base, body, path } = refused;
+  const flagged = entry.refused!.map((each) => (each === refused ? { ...each, isContinued: true } : each));
+  // The save of a refused edit with a path follows that edit, and not its base.
+  if (path && entry.history.includes(base ?? '')) {
+    const saved = applyToDocument({ ...reinstateRefusedEdit(entry, refused), refused: [] }, saving, context);
+    return { ...saved, entry: { ...saved.entry, refused: flagged } };
+  }
+  const parents = deletionOf(entry) ?? (base ? [base] : []);
+  const edit = { parents, body: unrounded(saving.wanted, body), attachments, draft: saving.step?.[0] };
+  const next = { ...entry, refused: flagged };
+  if (!context.rules || !refused.history || parents.length > 0) return applyOwnEdit(next, edit, context);
+  // As a first revision, a lost document would add its counters to those of its copy. After a deletion they conflict.
+  const start = applyDeviceEdit(next, { parents, body: '{}', deleted: true }, context);
+  return applyOwnEdit(start.entry, { ...edit, parents: [start.rev] }, context);
+}
+
+/** The parents of an edit that brings a deleted document back. */
+function deletionOf(entry: DeviceDocumentEntry): readonly RevisionId[] | undefined {
+  return entry.history ? parentRevisionsForEdit(entry, undefined) : undefined;
+}
+
+function lastSaveIn({ history }: DeviceDocumentEntry, { earlier }: DraftSave): DeviceDocumentVersion | undefined {
+  return earlier && (!history || history.includes(earlier.version.rev)) ? earlier.version : undefined;
+}
+
+function applyToDocument(entry: DeviceDocumentEntry, saving: DraftSave, context: DeviceWriteContext): Saved {
+  const { earlier, isClash, named, rev, seen, shown, step, wanted } = saving;
+  const { merger } = context;
+  const draft = step?.[0];
+  const last = lastSaveIn(entry, saving);
+  const side = findDescendantLeaf(entry, last?.rev ?? rev);
+  const deletion = deletionOf(entry);
+  const editOf = (parent: SyncedRevision): DeviceEdit | undefined => {
+    const present = upgraded(entry.id, parent, context).body;
+    const known = deletion
+      ? merger.seenWithOverwrittenValues(present, saving, context)
+      : present !== seen && merger.seenWithOwnValues(entry, present, saving, context);
+    const body = mergedInto(present, { seen: known || seen, wanted }, context);
+    return body === undefined ? body : { parents: [parent.rev], body, attachments: parent.attachments, draft };
+  };
+  const next = side && !isClash && editOf(side);
+  if (next) {
+    if (next.body === side.body) return { entry, rev: side.rev };
+    return draft && side.draft === draft ? replace(entry, next, side, context) : applyOwnEdit(entry, next, context);
+  }
+  const isUndo = deletion && named && (named.length === 0 || findRevisionInDeviceEntry(entry, deletion[0])?.isOwn);
+  if (seen === wanted && rev && !isUndo && !isClash) return { entry, rev };
+  if (deletion) {
+    const before = rev && context.deleted?.get(entry.id);
+    const live = before && findDescendantLeaf(before, last?.rev ?? rev);
+    // The document may have been purged and written anew since, or have come back while this tab was frozen.
+    const isLast = live && entry.history.includes(live.rev) && generationOf(live.rev) >= generationOf(rev!);
+    const attachments = rev && entry.beforeDeletion?.attachments;
+    const edit = (isLast && editOf(live)) || { body: unrounded(wanted, shown?.body), attachments, draft };
+    return applyOwnEdit(entry, { ...edit, parents: deletion }, context);
+  }
+  const parent = last ?? (entry.history || shown?.rev !== rev ? undefined : shown);
+  const branch = parent && editOf(parent);
+  if (branch) return applyOwnEdit({ ...entry, versions: [...entry.versions, parent] }, branch, context);
+  const source = findRevisionInDeviceEntry(entry, rev) ?? side;
+  // A merge adds up the changes of counters, sets and texts. So the branch leaves out those that the earlier saves have.
+  const first = last && recordsFieldVersions(context) && earlier?.first;
+  const rest = first && mergedInto(first, { seen: merger.withValuesOf(seen, first, context), wanted }, context);
+  const body = unrounded(rest || wanted, source?.body);
+  return applyOwnEdit(entry, { parents: rev ? [rev] : [], body, attachments: source?.attachments, draft }, context);
+}
+
+export function upgraded(id: string, side: SyncedRevision, { upgradedBodyOf }: DeviceWriteContext): SyncedRevision {
+  return upgradedBodyOf ? { ...side, body: unrounded(upgradedBodyOf(id, side), side.body) } : side;
+}
+
+/** A program has read `stored` with its long numbers rounded. Fields that it has not changed get their digits back. */
+function unrounded(body: string, stored = '{}'): string {
+  const [given, rounded, exact] = [JSON.parse(body), JSON.parse(stored), parseStoredJson(stored)];
+  for (const name of Object.keys(given))
+    if (JSON.stringify(given[name]) === JSON.stringify(rounded[name])) given[name] = exact[name];
+  return canonicalDocumentBodyOf(given);
+}
+
+/** A stored body with the person's changes. Undefined when they clash. */
+export function mergedInto(
+  stored: string,
+  saving: Pick<DraftSave, 'seen' | 'wanted'>,
+  context: DeviceWriteContext,
+): string | undefined {
+  if (stored === saving.seen) return saving.wanted;
+  const seen = parseStoredJson(saving.seen);
+  const wanted = parseStoredJson(saving.wanted);
+  const present = parseStoredJson(stored);
+  // Only the changed fields take part. So a text that was typed without a state of Yjs is merged as a plain one.
+  const names = Object.keys({ ...seen, ...wanted }).filter(
+    (name) =>
+      canonicalDocumentBodyOf({ value: seen[name] }) !== canonicalDocumentBodyOf({ value: wanted[name] }) ||
+      (name === 'text' && seen.yjs !== wanted.yjs),
+  );
+  const changedOf = (body: JsonObject) => Object.fromEntries(names.map((name) => [name, body[name]]));
+  if (canonicalDocumentBodyOf(changedOf(seen)) === canonicalDocumentBodyOf(changedOf(present)))
+    return canonicalDocumentBodyOf({ ...present, ...changedOf(wanted) });
+  const merged = context.merger.mergeSave(
+    [wanted, present, seen].map((body) => canonicalDocumentBodyOf(changedOf(body))),
+    context,
+  );
+  return merged && canonicalDocumentBodyOf({ ...present, ...changedOf(parseStoredJson(merged)) });
+}
+
+function replace(
+  entry: DeviceDocumentEntry,
+  next: DeviceEdit,
+  side: SyncedRevision,
+  context: DeviceWriteContext,
+): Saved {
+  const graph = parseRevisionHistory(entry.history);
+  const { parents } = findRevisionGraphNode(graph, side.rev)!;
+  const parent = findRevisionInDeviceEntry(entry, parents[0]);
+  if (parents.length > 0 && parent === undefined) return applyOwnEdit(entry, next, context);
+  const fields = parseStoredJson(next.body);
+  // The state of a plain text starts again from the parent's, or it would keep a trace of each replaced save.
+  const isPlain = typeof context.rule === 'object' && context.rule.isTextEdit(fields, side.body);
+  const body = isPlain
+    ? canonicalDocumentBodyOf({ ...fields, yjs: parent && parseStoredJson(parent.body).yjs })
+    : next.body;
+  const without = replaceDeviceEntryGraph(
+    entry,
+    buildRevisionGraph(graph.nodes.filter(({ revision }) => revision !== side.rev)),
+  );
+  const edit = { ...next, body, parents, replaces: side.rev };
+  if (changesNothing(without, edit)) return { entry: without, rev: parents[0] };
+  return applyOwnEdit(without, edit, context);
+}

@@ -1,0 +1,117 @@
+/** Makes the revisions for local writes and merges in the browser's offline replica, with the ids a node would give. */
+
+import type { AttachmentStub } from '../../../core/document/document.ts';
+import { deriveRevisionId, normalizeRevisionParents, type RevisionId } from '../../../core/document/graph/revision.ts';
+import {
+  buildRevisionGraph,
+  findRevisionGraphNode,
+  isLeafRevision,
+  unionRevisionGraphs,
+} from '../../../core/document/graph/revision-graph.ts';
+import { canonicalJson } from '../../../core/document/json/canonical-json.ts';
+import type { JsonObject } from '../../../core/document/json/json-values.ts';
+import type { KnownWrite } from '../../../core/document/merge/edit-field-versions.ts';
+import { revisionDigestUnderRules } from '../../../core/document/merge/field-rule-flags.ts';
+import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
+import {
+  type DeviceDocumentEntry,
+  type DeviceDocumentVersion,
+  type DeviceWriteContext,
+  findRevisionInDeviceEntry,
+  recordsFieldVersions,
+  replaceDeviceEntryGraph,
+} from './document-entry.ts';
+
+export interface DeviceEdit {
+  readonly parents: readonly RevisionId[];
+  readonly body: string;
+  readonly deleted?: boolean | undefined;
+  readonly attachments?: readonly AttachmentStub[] | undefined;
+  readonly draft?: string | undefined;
+  /** An earlier save of the draft, which it replaces. */
+  readonly replaces?: RevisionId | undefined;
+  readonly formerRev?: RevisionId | undefined;
+  /** See upgraded-parents.ts. */
+  readonly isUpgrade?: boolean;
+  /** See returned-values.ts. */
+  readonly knownWrites?: readonly KnownWrite[];
+}
+
+export interface DeviceEditResult {
+  readonly entry: DeviceDocumentEntry;
+  readonly rev: RevisionId;
+}
+
+/** As on a node that has the default limit. */
+const depthMax = 256;
+
+export const encodeUtf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
+export const decodeUtf8 = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
+
+/** The canonical text of a document's own fields. */
+export function canonicalDocumentBodyOf(document: JsonObject): string {
+  const fields = Object.entries(document).filter(([name, value]) => name[0] !== '_' && value !== undefined);
+  return canonicalJson(Object.fromEntries(fields), depthMax);
+}
+
+/** The parents of an edit that names `base`. Undefined: another edit came first. */
+export function parentRevisionsForEdit(
+  entry: DeviceDocumentEntry,
+  base: string | undefined,
+): readonly RevisionId[] | undefined {
+  const graph = parseRevisionHistory(entry.history);
+  if (base !== undefined) return isLeafRevision(graph, base as RevisionId) ? [base as RevisionId] : undefined;
+  return entry.sides > 0 ? undefined : graph.leaves.slice(0, 1).map(({ revision }) => revision);
+}
+
+export function applyDeviceEdit(
+  entry: DeviceDocumentEntry,
+  wanted: DeviceEdit,
+  context: DeviceWriteContext,
+): DeviceEditResult {
+  const { attachments = [], deleted = false, parents } = wanted;
+  const { digest, rule, rules, writer } = context;
+  let body = encodeUtf8(wanted.body);
+  if (typeof rule === 'object' && !deleted) {
+    const before = findRevisionInDeviceEntry(entry, parents[0])?.body;
+    body = rule.attachCrdtState(body, before === undefined ? undefined : encodeUtf8(before), {
+      digest,
+      always: true,
+      writer: `${parents[0]} ${writer}`,
+      edit: wanted,
+    });
+  }
+  const attachmentDigests = attachments.map(({ blob, name }) => [name, blob] as const);
+  // A node checks the id of a revision with several parents, and could not with a key.
+  const idempotencyKey = (context.isTimed || rules) && parents.length < 2 ? writer : undefined;
+  // An edit without field versions must not have the flag, so that a node derives them.
+  const flagged = revisionDigestUnderRules(digest, recordsFieldVersions(context) ? rules : undefined);
+  const rev = deriveRevisionId({ parents, deleted, body, attachmentDigests, idempotencyKey }, flagged);
+  return { entry: addUnsentRevision(entry, rev, { ...wanted, body: decodeUtf8(body) }, context), rev };
+}
+
+/** Adds a revision that was made here. A merge brings its field versions, and the author of the side that it continues. */
+export function addUnsentRevision(
+  entry: DeviceDocumentEntry,
+  rev: RevisionId,
+  made: DeviceEdit,
+  context: DeviceWriteContext,
+  ofMerge?: Partial<DeviceDocumentVersion>,
+): DeviceDocumentEntry {
+  const { attachments, body, deleted = false, draft, formerRev, parents } = made;
+  const { isOutOfTouch, ms, merger, rules, user } = context;
+  const before = parseRevisionHistory(entry.history);
+  if (findRevisionGraphNode(before, rev)) return entry;
+  const node = { revision: rev, parents: normalizeRevisionParents(parents), deleted, stored: false };
+  const graph = unionRevisionGraphs(before, buildRevisionGraph([node]));
+  const endsAll = graph.leaves[0]!.deleted || undefined;
+  const mayBeRedone = isOutOfTouch && !rules && !ofMerge && !deleted && parents.length < 2;
+  const unoffered = mayBeRedone ? (findRevisionInDeviceEntry(entry, parents[0])?.unoffered ?? 0) + 1 : undefined;
+  const version = { rev, body, attachments, user, ms, isOwn: true, draft, endsAll, formerRev, unoffered };
+  const grown = { ...entry, versions: [...entry.versions, version] };
+  const added = ofMerge ?? {
+    marks: recordsFieldVersions(context) ? merger.fieldVersionsOf(grown, graph, [rev, made], context) : undefined,
+  };
+  const versions = [...entry.versions, { ...version, ...added, isMerge: ofMerge && true }];
+  return replaceDeviceEntryGraph({ ...entry, versions, isParty: true, unsent: [rev, ...(entry.unsent ?? [])] }, graph);
+}

@@ -1,0 +1,68 @@
+/**
+ * Keeps the changes of the option `upgrade` out of a person's edit in a database with `fields`, for own-edits.ts.
+ * Otherwise each device would count a renamed counter again, and write a renamed field as the latest.
+ *
+ *     {likes: 10} ── {votes: 10} ── {votes: 11}        Ann's edit
+ *                         └──────── {votes: 12}        Ben's edit; both devices have made the same revision in between
+ *
+ * The writes of an upgrade have no time, and the counters and sets that it changes begin a new tally. So it replaces no concurrent
+ * value, and the upgrades of two different revisions do not add up.
+ */
+
+import type { RevisionId } from '../../../core/document/graph/revision.ts';
+import { findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
+import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
+import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
+import {
+  type DeviceDocumentEntry,
+  type DeviceWriteContext,
+  findRevisionInDeviceEntry,
+  recordsFieldVersions,
+} from './document-entry.ts';
+import { upgraded } from './draft-saves.ts';
+import { applyDeviceEdit, canonicalDocumentBodyOf, type DeviceEdit, type DeviceEditResult } from './edits.ts';
+
+/** The entry with the upgrades of the edit's parents, and the edit that follows those. */
+export function withUpgradedParents(
+  before: DeviceDocumentEntry,
+  edit: DeviceEdit,
+  context: DeviceWriteContext,
+): readonly [DeviceDocumentEntry, DeviceEdit] {
+  const { rule, rules, upgradedBodyOf } = context;
+  // A save that replaces another one takes its parent, which is upgraded already.
+  if (!recordsFieldVersions(context) || !rules || !upgradedBodyOf || edit.deleted || edit.replaces)
+    return [before, edit];
+  let [entry, { body }] = [before, edit];
+  const parents = edit.parents.map((parent) => {
+    const made = upgradeOf(entry, parent, context);
+    if (made === undefined) return parent;
+    entry = made.entry;
+    const [old, next] = [findRevisionInDeviceEntry(before, parent), findRevisionInDeviceEntry(entry, made.rev)];
+    const fields = parseStoredJson(body);
+    // The upgrade has recorded its change of a shared text, and the edit must not record it again.
+    if (typeof rule === 'object' && fields.yjs && fields.yjs === parseStoredJson(old!.body).yjs)
+      body = canonicalDocumentBodyOf({ ...fields, yjs: parseStoredJson(next!.body).yjs });
+    return made.rev;
+  });
+  return [entry, { ...edit, body, parents }];
+}
+
+/** Undefined when the revision stays as it is. */
+function upgradeOf(
+  entry: DeviceDocumentEntry,
+  revision: RevisionId,
+  context: DeviceWriteContext,
+): DeviceEditResult | undefined {
+  const old = findRevisionInDeviceEntry(entry, revision);
+  if (!old || findRevisionGraphNode(parseRevisionHistory(entry.history), revision)?.deleted) return undefined;
+  const { attachments, body } = upgraded(entry.id, old, context);
+  if (body === canonicalDocumentBodyOf(parseStoredJson(old.body))) return undefined;
+  // With the body in place of this device's name, all devices that upgrade alike make one revision.
+  const applyTo = (each: DeviceDocumentEntry) =>
+    applyDeviceEdit(each, { parents: [revision], body, attachments, isUpgrade: true }, { ...context, writer: body });
+  const made = applyTo(entry);
+  if (findRevisionInDeviceEntry(made.entry, made.rev)) return made;
+  // Another device's edit has brought the revision without its content.
+  const version = findRevisionInDeviceEntry(applyTo({ ...entry, history: revision }).entry, made.rev)!;
+  return { ...made, entry: { ...entry, versions: [...entry.versions, version] } };
+}

@@ -1,0 +1,83 @@
+/** Lists the unresolved conflicts of the browser's offline replica, for an app's `conflicts` and `liveConflicts`. */
+
+import { formatFieldPath } from '../../../core/document/json/field-paths.ts';
+import { diffDocumentFields, type FieldValueOrMissing } from '../../../core/document/merge/field-differences.ts';
+import { conflictAncestorOf, parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
+import type { Database } from '../../client/client.ts';
+import { invalidCallError } from '../../client/client-errors.ts';
+import type { Call, Conflict } from '../../client/client-types.ts';
+import { type DeviceDocumentEntry, deviceEntryLiveLeaves, findRevisionInDeviceEntry } from '../core/document-entry.ts';
+import { watchChangedDocumentIds } from './changed-document-ids.ts';
+import { compileDeviceSelector } from './compiled-query.ts';
+import type { OpenedDeviceDatabase } from './open-device-database.ts';
+import { type IncomingDocumentWrite, parseDocumentWrite } from './writes.ts';
+
+/** The latest conflict first. */
+export async function* followDeviceConflicts<Body>(
+  database: OpenedDeviceDatabase<Body>,
+  call: Call,
+  ofView: object | undefined,
+): AsyncIterable<readonly Conflict<Body>[]> {
+  const matches = compileDeviceSelector(ofView);
+  const isInView = (entry: DeviceDocumentEntry) =>
+    !ofView || deviceEntryLiveLeaves(entry).some((side) => matches(database.documentOf(entry.id, side)));
+  let previous: Map<DeviceDocumentEntry, Conflict<Body>> | undefined;
+  for await (const [{ pending }] of watchChangedDocumentIds(database, call)) {
+    const entries = [...pending.values()]
+      .filter((entry) => entry.sides > 1 && isInView(entry))
+      .sort((a, b) => b.sequence! - a.sequence!);
+    if (previous?.size === entries.length && entries.every((entry) => previous?.has(entry))) continue;
+    previous = new Map(entries.map((entry) => [entry, previous?.get(entry) ?? conflictOf(database, entry)]));
+    yield [...previous.values()];
+  }
+}
+
+function conflictOf<Body>(database: OpenedDeviceDatabase<Body>, entry: DeviceDocumentEntry): Conflict<Body> {
+  const { id } = entry;
+  database.sideReads.noteSides(id);
+  const sides = deviceEntryLiveLeaves(entry);
+  const base = findRevisionInDeviceEntry(entry, conflictAncestorOf(parseRevisionHistory(entry.history))[0]);
+  const toPublicValue = ({ kind, ...field }: FieldValueOrMissing) => field;
+  return {
+    id,
+    sides: sides.map((side) => {
+      const { ms, node, rev, user } = side;
+      const origin = { ...(node && { node }), ...(user && { user }), ...(ms && { time: new Date(ms).toISOString() }) };
+      return { rev, document: database.documentOf(id, side), ...origin };
+    }),
+    ancestor: base && database.documentOf(id, base),
+    differences: [...diffDocumentFields(base ? toComparable(base) : {}, sides.map(toComparable))].map(
+      ({ before, path, values }) => ({
+        field: formatFieldPath(path),
+        ancestor: toPublicValue(before),
+        sides: values.map(toPublicValue),
+      }),
+    ),
+  };
+}
+
+function toComparable({ attachments = [], body }: SyncedRevision) {
+  return {
+    ...JSON.parse(body),
+    _attachments: Object.fromEntries(attachments.map(({ digest, name }) => [name, digest])),
+  };
+}
+
+/** The write that resolves a conflict as the person has chosen. It fails when the sides have changed since. */
+export async function resolvingWriteOf<Body extends object>(
+  database: OpenedDeviceDatabase<Body>,
+  ...[{ id, sides }, choice]: Parameters<Database<Body>['settle']>
+): Promise<IncomingDocumentWrite> {
+  const document = 'merged' in choice ? choice.merged : sides.find(({ rev }) => rev === choice.keep)?.document;
+  if (!document) throw invalidCallError('`keep` must be one of the sides.');
+  const incoming = parseDocumentWrite({ ...document, _id: id, _rev: sides[0]?.rev });
+  const entry = (await database.loaded()).pages.entry(id);
+  // The stored text of a side has its long numbers unrounded.
+  const { body } = ('keep' in choice && findRevisionInDeviceEntry(entry, choice.keep)) || incoming;
+  const seen = String(sides.map(({ rev }) => rev).sort());
+  const seenSidesOf = (present: DeviceDocumentEntry) => {
+    const revisions = deviceEntryLiveLeaves(present).map(({ rev }) => rev);
+    return String(revisions.toSorted()) === seen ? revisions : undefined;
+  };
+  return { ...incoming, body, seenSidesOf };
+}

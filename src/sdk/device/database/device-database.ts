@@ -1,0 +1,195 @@
+/** Builds the object that an app gets from a browser device's `database()`: sync status, drafts and refused edits. */
+
+import { parseRevision, type RevisionId } from '../../../core/document/graph/revision.ts';
+import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
+import { invalidCallError } from '../../client/client-errors.ts';
+import type { Call } from '../../client/client-types.ts';
+import { checkCallOptions } from '../../client/options.ts';
+import { abortableSleep } from '../../client/waiting.ts';
+import { findDescendantLeaf, findRevisionInDeviceEntry, hasUnsentRevisions } from '../core/document-entry.ts';
+import { discardUnsentRevisions } from '../core/push-offers.ts';
+import { browserGlobals } from '../ports/browser.ts';
+import type { DeviceDatabase, SyncStatus } from '../ports/device-types.ts';
+import type { DeviceSyncContext } from '../sync/sync-link.ts';
+import { checkBodyInView, type DeviceDatabaseView } from './database-views.ts';
+import { createDeviceDocumentCalls, deviceDeadlineMsDefault } from './document-calls.ts';
+import { DocumentDraft } from './draft.ts';
+import {
+  checkDeviceDocumentId,
+  documentNotFoundError,
+  missingAttachmentError,
+  validateAndSerializeDocument,
+} from './input-checks.ts';
+import type { OnDemandDatabaseCalls } from './on-demand-calls.ts';
+import { type OpenedDeviceDatabase, signedOutError } from './open-device-database.ts';
+
+/** `tercet/react` reads these. They are no part of the public type. */
+interface DatabaseFactsForHooks {
+  /** The owner of the replica, so that no hook shows the documents of the former person. */
+  readonly user: string | undefined;
+  /** Presence reads the nodes from it, and a shared text the rule. */
+  link(): DeviceSyncContext;
+}
+
+export function createDeviceDatabase<Body extends object>(
+  database: OpenedDeviceDatabase<Body>,
+  view: DeviceDatabaseView,
+): DeviceDatabase<Body> & DatabaseFactsForHooks {
+  let status = database.status();
+  let hasRequestedPersistence = false;
+  let lastCheck: unknown;
+  database.subscribe(() => {
+    const next = database.status();
+    if (!isSame(next, status)) status = next;
+    // Some browsers ask the person, so this waits until there is something to lose.
+    if (next.unsent === 0 || hasRequestedPersistence) return;
+    hasRequestedPersistence = true;
+    browserGlobals.navigator?.storage?.persist?.().catch(database.link.replica.options.onFault);
+  });
+
+  const flush = () => Promise.all([...database.flushes].map((flush) => flush()));
+
+  /** The replica, with the saves of open drafts and the writes of other tabs. */
+  async function upToDate() {
+    await flush();
+    const replica = await database.loaded();
+    await replica.catchUp();
+    return replica;
+  }
+
+  async function until(holds: () => boolean, call: Call = {}): Promise<void> {
+    checkCallOptions(call);
+    const { deadlineMs = deviceDeadlineMsDefault, signal } = call;
+    const endMs = Date.now() + deadlineMs;
+    const { replica } = database.link;
+    await upToDate();
+    let hasHeld = false;
+    const isReplaced = () => replica !== database.link.replica;
+    const isOver = () => {
+      hasHeld ||= !isReplaced() && holds();
+      return hasHeld || isReplaced() || database.isClosed;
+    };
+    let stop = () => {};
+    const listen = (wake: () => void) => {
+      stop = database.subscribe(() => isOver() && wake());
+    };
+    if (!isOver()) await abortableSleep(deadlineMs, signal, listen).finally(() => stop());
+    if (hasHeld) return;
+    if (!isReplaced()) throw database.syncError();
+    // Edits of nobody go to the person who signs in. Those of a person wait for that person.
+    if (replica.options.user !== undefined && replica.pending().some(hasUnsentRevisions))
+      throw signedOutError('unknown');
+    return until(holds, { signal, deadlineMs: endMs - Date.now() });
+  }
+
+  /** A call whose code comes on demand. A write belongs to the person who was signed in at the call. */
+  const lazyCall =
+    (name: string) =>
+    async (...given: unknown[]) => {
+      database.checkUsable();
+      const store = database.writer();
+      return (await database.onDemand()).call(database as never, store, name, given);
+    };
+  const lazyNames = 'adopt dismiss invite leave mayWrite move people retry setRight setTitle withdraw'.split(' ');
+
+  return {
+    ...createDeviceDocumentCalls(database, view),
+    ...(Object.fromEntries(lazyNames.map((name) => [name, lazyCall(name)])) as unknown as OnDemandDatabaseCalls<Body>),
+    get name() {
+      return database.name;
+    },
+    link: () => database.link,
+    get user() {
+      return database.link.replica.options.user;
+    },
+    get sync() {
+      return status;
+    },
+    subscribe(listener) {
+      let lastNotified = status;
+      return database.subscribe(() => {
+        if (lastNotified === status) return;
+        lastNotified = status;
+        listener();
+      });
+    },
+    sent: (call) => until(() => status.unsent === 0, call),
+    synced: (call) => until(() => status.state === 'synced', call),
+    async *liveConflicts(call = {}) {
+      yield* (await database.onDemand()).conflicts(database, call, view.selector);
+    },
+
+    draft(id) {
+      checkDeviceDocumentId(id);
+      return new DocumentDraft(database, id, view);
+    },
+
+    async save(seen, fields) {
+      const { _id: id } = seen;
+      checkDeviceDocumentId(id);
+      if (seen._rev !== undefined && !parseRevision(seen._rev)) throw invalidCallError('Invalid rev format');
+      const read = database.reads.get(seen);
+      // A program may write the revision of its last save into the document.
+      const shown = read?.rev === seen._rev ? read : undefined;
+      const saving = {
+        id,
+        rev: seen._rev as RevisionId,
+        seen: validateAndSerializeDocument(seen),
+        wanted: validateAndSerializeDocument({ ...seen, ...fields }),
+        named: Object.keys({ ...fields }),
+        shown,
+        reader: shown && seen,
+      };
+      const store = database.writer();
+      const checking = checkBodyInView(view, saving.wanted);
+      // An asynchronous schema must not change the order of the saves.
+      if (checking) lastCheck = Promise.allSettled([lastCheck, checking]).then(() => checking);
+      await (checking && lastCheck);
+      const files = Object.keys({ ...seen._attachments });
+      const { entry, rev } = await store((replica) =>
+        replica.save(saving, ({ history, sides }, made) => {
+          if (!made && !history && saving.named.length === 0) throw documentNotFoundError(id);
+          const lost = files.find((name) => !made?.attachments?.some((stub) => stub.name === name));
+          if (made && history && sides === 0 && lost) throw missingAttachmentError(lost);
+        }),
+      );
+      const side = findDescendantLeaf(entry, rev);
+      return side ? database.documentOf(id, side) : seen;
+    },
+
+    async unsentEdits() {
+      return (await upToDate())
+        .pending()
+        .filter(hasUnsentRevisions)
+        .map((entry) => {
+          const { deleted, revision: rev } = parseRevisionHistory(entry.history).leaves[0]!;
+          return database.editOf(entry.id, { rev, body: '{}', ...findRevisionInDeviceEntry(entry, rev), deleted });
+        });
+    },
+
+    async discard(id) {
+      checkDeviceDocumentId(id);
+      const store = database.writer();
+      await flush();
+      await store((replica) =>
+        replica.change((pages) =>
+          hasUnsentRevisions(pages.entry(id)) ? { entries: [discardUnsentRevisions(pages.entry(id))] } : undefined,
+        ),
+      );
+    },
+
+    async close() {
+      await flush().finally(() => database.dispose());
+    },
+    forget: () => database.forget(),
+  };
+}
+
+/** After a restore there may be very many refused versions, which are not turned into text for this. */
+function isSame<Body>({ refused, ...rest }: SyncStatus<Body>, other: SyncStatus<Body>): boolean {
+  return (
+    JSON.stringify([rest, refused.length]) ===
+      JSON.stringify([{ ...other, refused: undefined }, other.refused.length]) &&
+    refused.every((each, at) => each === other.refused[at])
+  );
+}

@@ -1,0 +1,395 @@
+/** The state behind each database that an app opens on a browser device: the user's replica, its sync and status. */
+
+import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
+import { invalidCallError, NoAnswerError, RequestError } from '../../client/client-errors.ts';
+import type { Doc } from '../../client/client-types.ts';
+import { SideReads } from '../../client/removal.ts';
+import { anonymousDatabaseCreatorHash, parseSharedDatabaseName } from '../../client/shared-database-names.ts';
+import { clientDatabaseUrlPath } from '../../client/url-paths.ts';
+import { onAbort } from '../../client/waiting.ts';
+import { hasUnsentRevisions, type RefusedDocumentVersion } from '../core/document-entry.ts';
+import { unsentEditsFingerprint } from '../core/push-outbox.ts';
+import { onWindowEvents } from '../ports/browser.ts';
+import { SimpleEventEmitter } from '../ports/change-emitter.ts';
+import type { DatabaseOptions, DeviceOptions, Refused, SyncStatus } from '../ports/device-types.ts';
+import { StorageFullError } from '../ports/storage.ts';
+import { DeviceReplica, type DeviceReplicaOptions } from '../storage/device-replica.ts';
+import { clearDeviceReplica, transferAnonymousEdits } from '../storage/signed-in-user.ts';
+import type { DeviceHttpClient } from '../sync/device-http-client.ts';
+import type { DeviceSyncContext, LazyLoadedSyncFunctions } from '../sync/sync-link.ts';
+import { notSignedInFailure, type SyncLoopStatus, startSyncLoop } from '../sync/sync-loop.ts';
+import type { BrowserTabCoordinator } from '../sync/tab-coordinator.ts';
+import type { createDeviceAccountCalls } from './account-calls.ts';
+import type { followDeviceChanges } from './changes.ts';
+import type { followDeviceConflicts, resolvingWriteOf } from './conflicts.ts';
+import type { createPendingDatabaseOnServer } from './database-creation.ts';
+import { type DeviceDatabaseView, optionTextOf } from './database-views.ts';
+import { replayJournaledDraftSaves } from './draft-save-journal.ts';
+import { validateAndSerializeDocument } from './input-checks.ts';
+import type { runOnDemandDatabaseCall } from './on-demand-calls.ts';
+import {
+  claimAnonymousDatabase,
+  databaseNameAfterSignIn,
+  isDatabaseNew,
+  requestDatabaseCreation,
+} from './pending-databases.ts';
+import type { DeviceQuerySearch, searchDeviceIdRange } from './query-search.ts';
+import type { createDeviceIndex } from './query-table.ts';
+import type { DeviceSharingManager } from './sharing.ts';
+
+/** The parts that all databases of a device share. */
+export interface DeviceComponents
+  extends Omit<DeviceReplicaOptions, 'database' | 'user'>,
+    Pick<DeviceOptions, 'credentials'> {
+  readonly nodes: DeviceHttpClient;
+  readonly tabs: BrowserTabCoordinator;
+  /** The open databases of this tab. */
+  readonly opened: Set<OpenedDeviceDatabase<unknown>>;
+  readonly onDemand: () => Promise<LazyLoadedDeviceFunctions>;
+  readonly sharing: () => Promise<DeviceSharingManager>;
+}
+
+/** See on-demand.ts. The keys name the calls that need the code. They are short, because the first download has them. */
+export interface LazyLoadedDeviceFunctions extends LazyLoadedSyncFunctions {
+  readonly accounts: typeof createDeviceAccountCalls;
+  readonly call: typeof runOnDemandDatabaseCall;
+  readonly changes: typeof followDeviceChanges;
+  readonly conflicts: typeof followDeviceConflicts;
+  readonly create: typeof createPendingDatabaseOnServer;
+  readonly index: typeof createDeviceIndex;
+  readonly list: typeof searchDeviceIdRange;
+  readonly Search: typeof DeviceQuerySearch;
+  readonly settle: typeof resolvingWriteOf;
+  readonly Sharing: typeof DeviceSharingManager;
+}
+
+export type DeviceWriteRunner = <Result>(write: (replica: DeviceReplica) => Promise<Result>) => Promise<Result>;
+
+export function signedOutError(outcome: RequestError['writeOutcome']): RequestError {
+  return new RequestError(401, 'unauthorized', 'Signed out.', outcome);
+}
+
+/** The options that all views of a database share. */
+const replicaOptionNames = ['attachments', 'create', 'resolver', 'upgrade'] as const;
+
+/** Listeners get the ids that have changed, which are none when only the status has. */
+export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly string[]> {
+  /** These functions save the open drafts, and wait for the writes that are being stored. */
+  readonly flushes = new Set<() => Promise<unknown>>();
+  readonly views: DeviceDatabaseView[] = [];
+  /** The version of each document that the program has got, for `save`. */
+  readonly reads = new WeakMap<object, SyncedRevision>();
+  readonly sideReads = new SideReads();
+  readonly onDemand: DeviceComponents['onDemand'];
+  readonly sharing: DeviceComponents['sharing'];
+  /** As the program gave it. */
+  readonly givenName: string;
+  /** At the nodes, for the present user. */
+  name!: string;
+  link!: DeviceSyncContext;
+  isClosed = false;
+  /** The result of `onDemand`, for calls that do not wait for it. */
+  loadedCode: LazyLoadedDeviceFunctions | undefined;
+  readonly #components: DeviceComponents;
+  readonly #options: Pick<DatabaseOptions<Body>, (typeof replicaOptionNames)[number]> = {};
+  /** The JSON of the selectors that this tab and others have asked for. An empty text stands for all documents. */
+  #selectors: readonly string[] = [];
+  readonly #refused = new WeakMap<RefusedDocumentVersion, Refused<Body>>();
+  #isDisposed = false;
+  #loopStatus!: SyncLoopStatus;
+  #loading: Promise<void> | undefined;
+  #running: AbortController | undefined;
+
+  constructor(components: DeviceComponents, name: string) {
+    super();
+    this.#components = components;
+    this.onDemand = async () => (this.loadedCode = await components.onDemand());
+    this.sharing = components.sharing;
+    this.givenName = name;
+  }
+
+  /** Takes the options of a call of `database`. The first one starts the sync. @throws RequestError 400 for one that differs */
+  applyOptions(options: DatabaseOptions<Body>): void {
+    const given = replicaOptionNames.filter((name) => options[name]);
+    const added = given.filter((name) => !this.#options[name]);
+    for (const name of given)
+      if (!added.includes(name) && optionTextOf(options[name]) !== optionTextOf(this.#options[name]))
+        throw invalidCallError(
+          `"${this.name}" is open with another "${name}". Give all calls the same, or close it first.`,
+        );
+    for (const name of given) Object.assign(this.#options, { [name]: options[name] });
+    this.#widen([JSON.stringify(options.selector) ?? ''], added.length > 0);
+  }
+
+  /** Begins again, for the present user. */
+  start(): void {
+    const { nodes, onFault, tabs } = this.#components;
+    this.name = databaseNameAfterSignIn(nodes.user, this.givenName);
+    const former: DeviceReplica | undefined = this.link?.replica;
+    const replica = former && former.options.user === nodes.user ? former : this.#replicaOf(nodes.user);
+    this.#running?.abort();
+    this.#running = new AbortController();
+    const { signal } = this.#running;
+    const selectors = this.#selectors.map((text) => (text ? JSON.parse(text) : undefined));
+    this.link = {
+      ...this.#options,
+      selector: selectors.length > 1 ? { $or: selectors } : selectors[0],
+      selectors: this.#selectors,
+      replica,
+      nodes,
+      signal,
+      onDemand: this.onDemand,
+      createIfNew:
+        parseSharedDatabaseName(this.name) &&
+        (async () => {
+          const options = { ...replica.options, nodes, signal };
+          if (!(await isDatabaseNew(options))) return false;
+          // Without that code the edits are still sent, and the title follows with the list.
+          await this.onDemand().catch(onFault);
+          return (this.loadedCode?.create ?? requestDatabaseCreation)(options);
+        }),
+      path: clientDatabaseUrlPath(this.name),
+    };
+    const catchUp = () => replica.catchUp().catch(onFault);
+    onAbort(
+      signal,
+      replica.subscribe((ids) => this.notify(ids)),
+    );
+    onAbort(
+      signal,
+      tabs.subscribe((message) => {
+        if (message.space !== replica.space) return;
+        if (message.kind === 'written') void catchUp();
+        if (message.kind === 'question') this.#widen(message.selectors);
+      }),
+    );
+    onWindowEvents(['pageshow', 'visibilitychange'], signal, () =>
+      catchUp()
+        .then(() => replayJournaledDraftSaves(replica))
+        .catch(onFault),
+    );
+    this.#loopStatus = { state: 'connecting' };
+    this.#loading = undefined;
+    this.loaded().catch(onFault);
+    this.notify([...(former?.pages.entries.keys() ?? [])]);
+  }
+
+  /** Ends the sync and the live queries. Reads and writes go on, as they do on a closed device. */
+  close(): void {
+    this.isClosed = true;
+    this.#running?.abort();
+    this.notify([]);
+  }
+
+  /** Closes it and refuses further calls, because the device may open another object on the same replica. */
+  dispose(): void {
+    this.#isDisposed = true;
+    this.#loopStatus = { state: 'offline', reason: 'closed' };
+    this.close();
+  }
+
+  /** @throws RequestError 400 `closed` */
+  checkUsable(): void {
+    if (this.#isDisposed) throw invalidCallError('The database is closed.', 'closed');
+  }
+
+  async forget(): Promise<void> {
+    this.checkUsable();
+    const { replica } = this.link;
+    const { notes } = this.#components.storage;
+    this.dispose();
+    // A later write would bring its document back. Loading writes too, when it takes up edits.
+    await Promise.allSettled([this.#loading, ...[...this.flushes].map((flush) => flush())]);
+    await clearDeviceReplica(replica, () => false);
+    for (const key of [...notes.keys()]) if (key.includes(replica.space)) notes.set(key, undefined);
+  }
+
+  /** The present replica, once it is in memory. After a failure the next call tries again. */
+  async loaded(): Promise<DeviceReplica> {
+    this.checkUsable();
+    const { link } = this;
+    this.#loading ??= this.#load(link).catch((error) => {
+      this.#loading = undefined;
+      this.#setLoopStatus({ state: 'offline', reason: error.message });
+      throw error;
+    });
+    await this.#loading;
+    return link === this.link ? link.replica : this.loaded();
+  }
+
+  /**
+   * Gives the function by which a call stores its write, for the person who is signed in now. Closing, forgetting and signing out
+   * wait for a write that is being stored, and refuse one that is still with the program, as in its schema.
+   */
+  writer(): DeviceWriteRunner {
+    const { user } = this.link.replica.options;
+    return (write) => {
+      const writing = this.loaded().then((replica) => {
+        // Edits of nobody go to the person who signs in.
+        if (user !== undefined && user !== replica.options.user) throw signedOutError('did_not_happen');
+        return write(replica);
+      });
+      const flush = () => Promise.allSettled([writing]);
+      this.flushes.add(flush);
+      return writing.finally(() => this.flushes.delete(flush));
+    };
+  }
+
+  /** A document for the program. */
+  documentOf(id: string, version: SyncedRevision): Doc<Body> {
+    const document = this.parseDocument(id, version);
+    this.reads.set(document, version);
+    return document;
+  }
+
+  parseDocument(id: string, version: SyncedRevision): Doc<Body> {
+    const { attachments, body, rev } = version;
+    const document = { _id: id, _rev: rev, ...JSON.parse(body) };
+    if (attachments?.length)
+      document._attachments = Object.fromEntries(
+        attachments.map(({ contentType, digest, length, name }) => [
+          name,
+          { content_type: contentType, digest, length, stub: true },
+        ]),
+      );
+    return this.#options.upgrade?.(document) ?? document;
+  }
+
+  /** As {@link documentOf}, for an edit that may be a deletion. */
+  editOf(id: string, version: SyncedRevision & { readonly deleted: boolean }): Refused<Body>['document'] {
+    return { ...this.documentOf(id, version), ...(version.deleted && { _deleted: true }) };
+  }
+
+  /** The reason why the sync has not come to its end. */
+  syncError(): Error {
+    const { delayed, reason, state } = this.status();
+    const [edit] = delayed;
+    const { error, status } = this.#loopStatus;
+    if (this.link.replica.lost) return this.link.replica.lost;
+    if (status) return new RequestError(status, error!, reason!, 'unknown');
+    if (state === 'full') return new StorageFullError();
+    if (!edit || state === 'offline') return new NoAnswerError(reason, 'unknown');
+    const editStatus = edit.error === 'quota_exceeded' ? 507 : 500;
+    return new RequestError(editStatus, edit.error, `"${edit.id}": ${edit.reason}`, 'unknown');
+  }
+
+  status(): SyncStatus<Body> {
+    const { replica } = this.link;
+    const { node, state } = this.#loopStatus;
+    const answered = new Set(this.#loopStatus.answered);
+    const open = replica.pending();
+    const unsent = open.filter(
+      (entry) => hasUnsentRevisions(entry) && !(answered.size > 0 && answered.has(unsentEditsFingerprint(entry))),
+    ).length;
+    const delayed = this.#loopStatus.delayed?.filter(({ id }) => hasUnsentRevisions(replica.pages.entry(id))) ?? [];
+    const reason = this.#loopStatus.reason ?? delayed[0]?.reason;
+    const { isFilled = false, position, refillsFrom, selectors = [''] } = replica.pages.facts;
+    // Another tab may report `synced` before it has heard of this tab's selectors, or before this tab has read its pull.
+    const isPart = selectors[0] && !this.#selectors.every((each) => selectors.includes(each));
+    const differs = unsent > 0 || refillsFrom !== undefined || open.some(({ isStale }) => isStale);
+    const isBusy =
+      state === 'synced' ? differs || isPart || !isFilled : state === 'connecting' && position && !isFilled;
+    const refused = open
+      .filter((entry) => entry.refused)
+      .flatMap(({ id, refused }) =>
+        refused!.map((version) => {
+          const { error, reason, rev } = version;
+          const publicRefused = this.#refused.get(version) ?? {
+            id,
+            rev,
+            document: this.editOf(id, version),
+            error,
+            reason,
+          };
+          this.#refused.set(version, publicRefused);
+          return publicRefused;
+        }),
+      );
+    return {
+      state: replica.lost ? 'needs-reload' : replica.isFull ? 'full' : isBusy ? 'syncing' : state,
+      reason: replica.lost?.message ?? reason,
+      node,
+      isFilled,
+      unsent,
+      delayed,
+      refused,
+    };
+  }
+
+  /** Syncs the documents of further selectors too. Any tab may be the one that syncs, so all learn of them. */
+  #widen(more: readonly string[] = [], mustStart = false): void {
+    const all = [...new Set([...this.#selectors, ...more])].sort();
+    const selectors = all[0] ? all : [''];
+    if (this.isClosed || (!mustStart && JSON.stringify(selectors) === JSON.stringify(this.#selectors))) return;
+    this.#selectors = selectors;
+    this.start();
+    this.#components.tabs.post({ kind: 'question', space: this.link.replica.space, selectors });
+  }
+
+  async #load(link: DeviceSyncContext): Promise<void> {
+    const { onFault, tabs } = this.#components;
+    const { replica } = link;
+    await replica.catchUp();
+    // A full device must still show its documents.
+    await this.#recoverEdits(replica).catch(onFault);
+    if (link.signal.aborted) return;
+    // The nodes get such a database only at a sign-in, and under another name.
+    if (parseSharedDatabaseName(this.name)?.creator === anonymousDatabaseCreatorHash)
+      return this.#setLoopStatus(notSignedInFailure);
+    const syncing = tabs.elect({
+      space: replica.space,
+      signal: link.signal,
+      selectors: this.#selectors,
+      isAble: () => !replica.lost,
+      onStatus: (loopStatus) => this.#setLoopStatus(loopStatus),
+      work(signal, show) {
+        // A slow draft journals its saves. If every tab replayed them, the storage would get slower still.
+        const replay = () => replayJournaledDraftSaves(replica).catch(onFault);
+        onWindowEvents(['storage'], signal, replay);
+        void replay();
+        startSyncLoop({ ...link, signal }, show);
+      },
+    });
+    syncing.catch(onFault);
+  }
+
+  async #recoverEdits(replica: DeviceReplica): Promise<void> {
+    await replayJournaledDraftSaves(replica);
+    if (replica.options.user === undefined) return;
+    this.#components.storage.notes.set(openedDatabaseMarkerPrefix + this.name, '');
+    const from = this.#replicaOf(undefined);
+    await replayJournaledDraftSaves(from);
+    await transferAnonymousEdits({ from, to: replica });
+    await claimAnonymousDatabase(replica);
+  }
+
+  #replicaOf(user: string | undefined): DeviceReplica {
+    const options = this.#options;
+    const upgraded = (id: string, version: SyncedRevision) =>
+      validateAndSerializeDocument(this.documentOf(id, version));
+    return new DeviceReplica({
+      ...this.#components,
+      user,
+      database: this.name,
+      // Such edits cost their push another write, so those of a connected device do not count.
+      isOutOfTouch: () => this.#loopStatus.state !== 'synced',
+      // A later call of `database` may give these.
+      get resolver() {
+        return options.resolver;
+      },
+      get upgradedBodyOf() {
+        return options.upgrade && upgraded;
+      },
+    });
+  }
+
+  #setLoopStatus(loopStatus: SyncLoopStatus): void {
+    // A page without a service worker must have all calls when the network goes.
+    if (loopStatus.node && !this.#loopStatus.node) this.onDemand().catch(this.#components.onFault);
+    this.#loopStatus = loopStatus;
+    this.notify([]);
+  }
+}
+
+/** Begins the key in `storage.notes` for each database that a person has opened, in whichever tab. */
+export const openedDatabaseMarkerPrefix = 'database ';

@@ -1,0 +1,139 @@
+/**
+ * Answers an app's `all`, `find` and `live` on the browser's offline replica. query-search.ts finds the rows, and this file makes
+ * documents of them. `ofView` is the selector with which the app has opened the database.
+ */
+
+import { compareCodeUnits } from '../../../core/query/code-units.ts';
+import type { Call, Doc, Found, ListOptions, Query } from '../../client/client-types.ts';
+import { checkCallOptions, listCallOptionNames, refuseMisplacedOptions } from '../../client/options.ts';
+import type { DeviceReplicaPageIndex } from '../core/pages.ts';
+import { watchChangedDocumentIds } from './changed-document-ids.ts';
+import type { OpenedDeviceDatabase } from './open-device-database.ts';
+import { mapInPageTimeSlices } from './page-time-slices.ts';
+import type { DeviceQueryRow } from './query-table.ts';
+
+type Row = Pick<DeviceQueryRow, 'id' | 'version'>;
+
+interface Search {
+  rows(pages: DeviceReplicaPageIndex, ids: Iterable<string>): Promise<readonly Row[]> | readonly Row[];
+  keyOf(row: Row): readonly unknown[];
+}
+
+const pageSize = 200;
+
+/** All documents by id. A page can show them while the code of the searches is on its way, or out of reach. */
+const scanById: Search = {
+  rows: ({ entries }) =>
+    [...entries.values()]
+      .filter(({ sides }) => sides > 0)
+      .map(({ id, versions }) => ({ id, version: versions[0]! }))
+      .sort((a, b) => compareCodeUnits(a.id, b.id)),
+  keyOf: ({ id }) => [id],
+};
+
+export async function* listDeviceDocuments<Body>(
+  database: OpenedDeviceDatabase<Body>,
+  options: ListOptions,
+  ofView: object | undefined,
+): AsyncIterable<Doc<Body>> {
+  checkCallOptions(options, listCallOptionNames);
+  const { descending, endKey, inclusiveEnd = true, limit, skip, startKey } = options;
+  const compare = (a: string, b: string) => (descending ? -1 : 1) * compareCodeUnits(a, b);
+  if (ofView) await database.onDemand();
+  const { pages } = await database.loaded();
+  const code = loadedCodeOf(database, pages);
+  const rows = await (code?.list(database, options, ofView) ?? scanById).rows(pages, []);
+  const listed = (descending && !code ? rows.toReversed() : rows).filter(
+    ({ id }) =>
+      compare(id, startKey ?? id) >= 0 && (endKey === undefined || compare(id, endKey) < Number(inclusiveEnd)),
+  );
+  for (const row of listed.slice(skip).slice(0, limit)) {
+    options.signal?.throwIfAborted();
+    yield documentOf(database, row);
+  }
+}
+
+export function findDeviceDocuments<Body>(
+  database: OpenedDeviceDatabase<Body>,
+  query: Query<Body>,
+  call: Call,
+  ofView: object | undefined,
+): Found<Body> {
+  async function first(limit: number | undefined) {
+    for await (const [rows, search] of matchingRows(database, query, limit, call, ofView)) {
+      const last = rows[limit! - 1];
+      return {
+        documents: await mapInPageTimeSlices(rows.slice(0, limit), (row) => documentOf(database, row)),
+        next: JSON.stringify(last && search.keyOf(last)),
+      };
+    }
+    throw call.signal?.reason ?? new Error('The device is closed.');
+  }
+  return {
+    async *[Symbol.asyncIterator]() {
+      yield* (await first(query.limit)).documents;
+    },
+    page() {
+      const { limit = pageSize } = query;
+      return first(limit);
+    },
+  };
+}
+
+export async function* followDeviceQuery<Body>(
+  database: OpenedDeviceDatabase<Body>,
+  query: Query<Body>,
+  call: Call,
+  ofView: object | undefined,
+): AsyncIterable<readonly Doc<Body>[]> {
+  type Shown = readonly [rev: string, document: Doc<Body>, id: string];
+  // The program may change its documents and its array, so the comparisons use neither.
+  let byId = new Map<string, Shown>();
+  let previous: readonly Shown[] | undefined;
+  let previousRows: unknown;
+  let upgrade: unknown;
+  const show = (row: Row): Shown => {
+    const { id, version } = row;
+    if (byId.get(id)?.[0] !== version.rev) byId.set(id, [version.rev, documentOf(database, row), id]);
+    return byId.get(id)!;
+  };
+  for await (const [rows] of matchingRows(database, query, query.limit, call, ofView)) {
+    if (rows === previousRows) continue;
+    previousRows = rows;
+    if (upgrade !== database.link.upgrade) byId.clear();
+    ({ upgrade } = database.link);
+    const shown = await mapInPageTimeSlices(rows.slice(0, query.limit), show);
+    if (byId.size > 2 * shown.length) byId = new Map(shown.map((each) => [each[2], each]));
+    if (previous?.length === shown.length && previous.every((each, at) => each === shown[at])) continue;
+    previous = shown;
+    yield shown.map(([, document]) => document);
+  }
+}
+
+/** The rows in their order, at least up to the limit, and again after each change. */
+async function* matchingRows<Body>(
+  database: OpenedDeviceDatabase<Body>,
+  query: Query<Body>,
+  limit: number | undefined,
+  call: Call,
+  ofView: object | undefined,
+): AsyncIterable<readonly [readonly Row[], Search]> {
+  refuseMisplacedOptions(query, 'selector sort limit after');
+  if (ofView || query.selector !== undefined || query.sort || query.after) await database.onDemand();
+  let search = scanById;
+  for await (const [pages, ids] of watchChangedDocumentIds(database, call)) {
+    const code = search === scanById && loadedCodeOf(database, pages);
+    if (code) search = new code.Search(database, { ...query, limit: limit! }, ofView);
+    yield [await search.rows(pages, ids), search];
+  }
+}
+
+/** Asks for the code if a scan is slow, and does not wait for it. */
+function loadedCodeOf<Body>(database: OpenedDeviceDatabase<Body>, { entries }: DeviceReplicaPageIndex) {
+  if (!database.loadedCode && entries.size > 1_000) database.onDemand().catch(database.link.replica.options.onFault);
+  return database.loadedCode;
+}
+
+function documentOf<Body>(database: OpenedDeviceDatabase<Body>, { id, version }: Row): Doc<Body> {
+  return database.sideReads.noteWhole(database.documentOf(id, version));
+}

@@ -1,0 +1,247 @@
+/** Sends the sync and login requests of a browser device to one node, and fails over to the next node. */
+
+import { describeProxyAnswer, isHtmlPage } from '../../../core/errors/proxy-answers.ts';
+import type { ChangeSubscription } from '../../../core/sync/change-batches.ts';
+import { type ChangeListener, ChangeNotificationStream } from '../../client/change-notification-stream.ts';
+import { NoAnswerError, type RequestError } from '../../client/client-errors.ts';
+import {
+  type FailoverNodesAndSender,
+  type FullResponseReader,
+  moveFailedNodeToEndOfList,
+  type ResponseStreamReader,
+  readFullResponse,
+  requestWithFailover,
+} from '../../client/failover.ts';
+import { readResponseText } from '../../client/response-lines.ts';
+import { sendWithBearerToken } from '../../client/tokens.ts';
+import { onAbort } from '../../client/waiting.ts';
+import { basicAuthorization, normalizeBaseUrl } from '../../client/wire.ts';
+import type { Addresses, DeviceOptions } from '../ports/device-types.ts';
+import { ConcurrencyLimiter } from './concurrency-limiter.ts';
+
+export interface DeviceRequestOptions {
+  readonly method?: string;
+  /** JSON, or a value that is sent as JSON. */
+  readonly body?: Blob | object | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /** The longest wait for a sign of life. */
+  readonly silenceMs?: number | undefined;
+  /** Goes in place of the person's credentials and session. */
+  readonly authorization?: string | undefined;
+  /** The person for whom the device asks. A node answers 401 if the session or token is somebody else's. */
+  readonly user?: string | undefined;
+  /** Asks this node and no other. */
+  readonly url?: string;
+  /** A program's own request, which is sent as it is. An answer of any status ends it. */
+  readonly init?: RequestInit;
+}
+
+const silenceMsDefault = 15_000;
+/** A page sees no progress of an upload, so it waits as long as a slow line would need. */
+const slowBytesPerMs = 16;
+/** A quiet connection is renewed after five minutes. That renews the session, and finds a node that is cut off from the others. */
+const newsPath = '/_news?heartbeat=20000&timeout=300000';
+const newsSilenceMs = 45_000;
+/** Selectors and positions must leave space for the names in the body that `_news` takes. */
+const optionalLengthMax = 150_000;
+/** A browser opens six connections to a host, and notifications and edits need theirs. */
+const pullsMax = 4;
+
+export class DeviceHttpClient {
+  /** The node that answered last. */
+  url: string | undefined;
+  /** That node, if the first line of the last pull said that it takes deltas in a push. */
+  deltasUrl: string | undefined;
+  user: string | undefined;
+  readonly pulls = new ConcurrencyLimiter(pullsMax);
+  readonly #positions = new Map<string, () => string | undefined>();
+  readonly #notifications = new ChangeNotificationStream({
+    open: ({ databases, subscriptions }, signal, read) => {
+      let length = 0;
+      const ifFits = <Part>(part: Part) => {
+        length += JSON.stringify([part]).length;
+        return length < optionalLengthMax ? part : undefined;
+      };
+      const body = {
+        databases,
+        // As a text, because nodes of 0.4.0 refuse a body with objects in a list.
+        subscriptions: JSON.stringify(subscriptions.map((each) => ifFits(each) ?? { database: each.database })),
+        // A node leaves out the first line of a database that has not changed since its position.
+        positions: Object.fromEntries(databases.map((name) => [name, ifFits(this.#positions.get(name)?.())])),
+      };
+      const { url, user } = this;
+      const hasMoved = () => this.url !== url;
+      return this.#stream(newsPath, { body, signal, silenceMs: newsSilenceMs, user }, async function* (chunks) {
+        // Each database has to pull at a node that it has not asked yet.
+        if (hasMoved()) yield* databases.map((name) => ({ db_name: name }));
+        yield* read(chunks);
+      });
+    },
+    mayRetry: (error) => {
+      this.#options.onFault?.(error);
+      return true;
+    },
+  });
+  readonly #addresses: Addresses;
+  readonly #options: DeviceOptions;
+  readonly #device: string | undefined;
+  #urls: string[] = [];
+  /** `name=value` by name, because a proxy may set cookies too. Only outside a browser, which keeps cookies to itself. */
+  readonly #cookies = new Map<string, string>();
+
+  /** @param device its name, if other tabs may have the same device open */
+  constructor(addresses: Addresses, options: DeviceOptions, device?: string) {
+    this.#device = device;
+    this.#addresses = addresses;
+    this.#options = options;
+  }
+
+  get hasToken(): boolean {
+    return Boolean(this.#options.token);
+  }
+
+  /** Calls back when the database may have changed at the present node. The signal or the returned function stops that. */
+  listen(
+    subscription: ChangeSubscription,
+    signal: AbortSignal,
+    listener: ChangeListener,
+    position?: () => string | undefined,
+  ): () => void {
+    const { database } = subscription;
+    const { url } = this;
+    // A position spares a pull only at the node that the database has pulled from.
+    this.#positions.set(database, () => (url === this.url ? position?.() : undefined));
+    const leave = this.#join(JSON.stringify(subscription), listener);
+    const stop = () => {
+      release();
+      this.#positions.delete(database);
+      leave();
+    };
+    const release = onAbort(signal, stop);
+    return stop;
+  }
+
+  #join(topic: string, listener: ChangeListener): () => void {
+    if (this.#device === undefined) return this.#notifications.listen(topic, listener);
+    const name = JSON.stringify(['changes', this.#device, this.user, this.url]);
+    const joining = import('./cross-tab-notifications.ts').then(
+      ({ crossTabStreamOf }) => {
+        // The connection may have reported a change before this tab joined it.
+        queueMicrotask(listener);
+        return crossTabStreamOf(this.#notifications, name).listen(topic, listener);
+      },
+      (error) => {
+        this.#options.onFault?.(error);
+        return this.#notifications.listen(topic, listener);
+      },
+    );
+    return () => void joining.then((leave) => leave());
+  }
+
+  /** The present node first. */
+  async urls(): Promise<readonly string[]> {
+    const given = this.#addresses;
+    if (this.#urls.length === 0)
+      this.#urls = [typeof given === 'function' ? await given() : given].flat().map(normalizeBaseUrl);
+    return this.#urls;
+  }
+
+  /** Takes back the move to the next node after a failure. */
+  stayAt(url = this.url): void {
+    const at = this.#urls.indexOf(url!);
+    if (at > 0) this.#urls.push(...this.#urls.splice(0, at));
+  }
+
+  async #fetch(url: string, init: RequestInit): Promise<Response> {
+    const { credentials, fetch: send = fetch, token } = this.#options;
+    const headers = new Headers(this.#options.headers);
+    if (credentials && credentials.name === this.user)
+      headers.set('authorization', basicAuthorization(credentials.name, credentials.password));
+    // A replica without an owner must not fill with the data of a session that is still open.
+    const hasSession = init.credentials !== 'omit' && (this.user !== undefined || url.endsWith('/_session'));
+    if (hasSession && this.#cookies.size > 0)
+      headers.set('cookie', [...this.#cookies.values(), headers.get('cookie') ?? []].flat().join('; '));
+    new Headers(init.headers).forEach((value, name) => void headers.set(name, value));
+    if (token) {
+      const sendWith = (authorization?: string) => {
+        if (authorization) headers.set('authorization', authorization);
+        return send(url, { ...init, headers, credentials: 'omit' });
+      };
+      return hasSession && !headers.has('authorization') ? sendWithBearerToken(token, sendWith) : sendWith();
+    }
+    const response = await send(url, { credentials: hasSession ? 'include' : 'omit', ...init, headers });
+    // Older browsers lack the method.
+    for (const cookie of response.headers.getSetCookie?.() ?? [])
+      this.#cookies.set(cookie.split('=')[0]!, cookie.split(';')[0]!);
+    return response;
+  }
+
+  json<Answer>(path: string, options: DeviceRequestOptions): Promise<Answer> {
+    return this.send(path, options, async (chunks) => JSON.parse(await readResponseText(chunks)));
+  }
+
+  /** Tries each node once, until an answer begins. @throws RequestError, NoAnswerError, the errors of `read` */
+  send<Result>(path: string, options: DeviceRequestOptions, read: FullResponseReader<Result>): Promise<Result> {
+    return readFullResponse((reader) => this.#stream(path, options, reader), read);
+  }
+
+  /** A program's own request. It may be a long poll, so only its signal ends the wait. */
+  async request(path: string, init: RequestInit = {}): Promise<Response> {
+    const signal = init.signal ?? undefined;
+    const [first, second] = await this.urls();
+    // A browser does not say whether a failed write has arrived. So a read finds a node first, and the write reports any failure.
+    if (isWrite(init) && second && first !== this.url)
+      await this.json('/_session', { signal }).catch((error) => this.#options.onFault?.(error));
+    return this.send(path, { init, signal, silenceMs: Infinity }, async (_, response) => response);
+  }
+
+  async *#stream<Item>(
+    path: string,
+    options: DeviceRequestOptions,
+    read: ResponseStreamReader<Item>,
+  ): AsyncIterable<Item> {
+    const { body: given, init, method = given ? 'POST' : 'GET', silenceMs = silenceMsDefault } = options;
+    // Other calls move the device's list on meanwhile, and this call must still ask each node.
+    const nodes = options.url ? [options.url] : [...(await this.urls().catch(noAddress))];
+    let untried = nodes.length || noAddress('there is no address');
+    const body = given instanceof Blob ? given : JSON.stringify(given);
+    const own = { method, body, headers: { 'content-type': 'application/json' }, cache: 'no-store' as const };
+    // The provider may have gone on to another person.
+    const { authorization, user = this.hasToken && !init && !authorization ? this.user : undefined } = options;
+    const query = user === undefined ? '' : `${path.includes('?') ? '&' : '?'}device_user=${encodeURIComponent(user)}`;
+    let noToken: unknown;
+    if (authorization !== undefined)
+      Object.assign(own, { headers: { ...own.headers, authorization }, credentials: 'omit' });
+    const route: FailoverNodesAndSender<string> = {
+      nodes,
+      send: async (url, signal) => {
+        // The provider would keep the device waiting once for each node.
+        if (noToken) throw noToken;
+        const response = await this.#fetch(url + path + query, init ?? { ...own, signal });
+        // A site's server or a hotspot answers with a page.
+        if (given && isHtmlPage(response) && (response.ok || response.status === 405))
+          throw new TypeError(describeProxyAnswer(response));
+        return response;
+      },
+      timeoutMs: () => silenceMs + (body instanceof Blob ? body.size / slowBytesPerMs : 0),
+      onFault: (error, url) => {
+        if ((error as RequestError).error === 'no_token') noToken = error;
+        moveFailedNodeToEndOfList(this.#urls, url);
+        if (--untried === 0 && !options.url) this.#urls = [];
+      },
+    };
+    const write = init && isWrite(init) ? 'once' : 'idempotent';
+    yield* requestWithFailover({ signal: options.signal, write, readsRefusals: !!init }, route, (chunks, response) => {
+      if (response.ok && !options.url) this.url = nodes[0];
+      return read(chunks, response);
+    });
+  }
+}
+
+function isWrite({ method = 'GET' }: RequestInit): boolean {
+  return !/^(get|head)$/i.test(method);
+}
+
+function noAddress(cause: unknown): never {
+  throw new NoAnswerError(cause, 'did_not_happen');
+}

@@ -1,0 +1,140 @@
+/** The pull of a browser replica's sync loop: requests `_sync` from a node, and stores the streamed documents. */
+
+import type { SyncCheckpointLine, SyncedDocument, SyncResponseFirstLine } from '../../../core/sync/synced-document.ts';
+import { hasHttpStatus } from '../../client/client-errors.ts';
+import { readResponseLines } from '../../client/response-lines.ts';
+import { awaitsAnswerById } from '../core/document-entry.ts';
+import type { DeviceSyncMetadata } from '../core/pages.ts';
+import { fieldRulesFromPull, replicaChangeFromPull } from '../core/pulled-batch.ts';
+import type { BatchReceiver } from './batch-receiver.ts';
+import { type DeviceSyncContext, unfrozenOfferKeyPrefix } from './sync-link.ts';
+
+export interface PullProgress {
+  /** No pull has come to its end since the tab was opened, the connection broke, or another node answered. */
+  isResumed: boolean;
+  readonly batches?: BatchReceiver | undefined;
+  /** The node's reason why the device has to ask again; see SyncResponseFirstLine. */
+  lag?: string | undefined;
+  /** How far the pull has come: a node has begun to answer, or the replica has a new position. */
+  reached?: 'answer' | 'progress';
+  /** The latest checkpoint of the answer. */
+  last?: SyncCheckpointLine;
+}
+
+interface PullRequest {
+  readonly askedMs: number;
+  readonly ids: readonly string[];
+  readonly position: string | undefined;
+}
+
+const idsMax = 1_000;
+/** A browser takes its time for each transaction, so the lines of several checkpoints are stored together. */
+const storedLength = 390_000;
+
+/** Gives whether there is more to pull now. @param onAnswer is called before anything of an answer is stored */
+export async function pullDocumentsIntoDevice(
+  link: DeviceSyncContext,
+  progress: PullProgress,
+  onAnswer: () => void,
+): Promise<boolean> {
+  const { create, nodes, path, replica, selector, signal } = link;
+  // A browser would log the 404 of a new database. Another device may have created it, and then it syncs without a leader.
+  if (!replica.pages.facts.position)
+    await link.createIfNew?.().catch((error) => {
+      if (!hasHttpStatus(error, 429, 503)) throw error;
+    });
+  const ids = replica
+    .pending()
+    .filter((entry) => entry.isStale || awaitsAnswerById(entry))
+    .sort((a, b) => Number(awaitsAnswerById(b)) - Number(awaitsAnswerById(a)))
+    .slice(0, idsMax)
+    .map(({ id }) => id);
+  const { position } = replica.pages.facts;
+  const body = {
+    user: replica.options.user,
+    position,
+    selector,
+    ids,
+    fine: true,
+    partial: true,
+    fields: true,
+    deltas: true,
+  };
+  const askedMs = Date.now();
+  // Another person's session would be denied before the node reads the body.
+  const user = link.createIfNew && body.user;
+  try {
+    const end = await nodes.send(`${path}/_sync`, { body, signal, user }, (chunks) => {
+      onAnswer();
+      return store(link, progress, { ...body, askedMs }, readResponseLines(chunks));
+    });
+    return end === 'more' || (!progress.lag && replica.pending().some(awaitsAnswerById));
+  } catch (error) {
+    // A creation that broke off has left a closed database.
+    if (hasHttpStatus(error, 403, 404) && (await link.createIfNew?.())) return true;
+    if (!create || !hasHttpStatus(error, 404)) throw error;
+    await (await link.onDemand()).not_found(link, error);
+    return pullDocumentsIntoDevice({ ...link, create: undefined }, progress, onAnswer);
+  }
+}
+
+async function store(
+  { createIfNew, nodes, replica, selectors, signal }: DeviceSyncContext,
+  progress: PullProgress,
+  { askedMs, ids, position }: PullRequest,
+  lines: AsyncIterable<string>,
+): Promise<SyncCheckpointLine['end']> {
+  let opening: (SyncResponseFirstLine & Pick<DeviceSyncMetadata, 'clockOffsetMs'>) | undefined;
+  let checkpoint: SyncCheckpointLine | undefined;
+  let end: SyncCheckpointLine['end'];
+  let [asked, checkpointedCount, length] = [ids.length, 0, 0];
+  const arrived: SyncedDocument[] = [];
+
+  /** Stores the documents before the last checkpoint. False when another tab has pulled or emptied the replica meanwhile. */
+  async function storeUpToCheckpoint(): Promise<boolean> {
+    const pulled = { ...opening!, ...checkpoint!, ...progress, asked, documents: arrived.splice(0, checkpointedCount) };
+    let fits = false;
+    opening = { ...opening!, anew: false, rewound: false, doubted: false };
+    [checkpoint, asked, length] = [undefined, asked - checkpointedCount, 0];
+    await replica.change((pages) => {
+      fits = pages.facts.position === position && !signal.aborted;
+      const mayRedo = !replica.options.storage.notes.get(unfrozenOfferKeyPrefix + replica.space);
+      return fits
+        ? replicaChangeFromPull(
+            pages,
+            { ...pulled, isShared: Boolean(createIfNew), mayRedo, selectors },
+            replica.writeContext(pulled),
+          )
+        : undefined;
+    }, 'relaxed');
+    ({ position } = pulled);
+    progress.reached = 'progress';
+    return fits;
+  }
+
+  try {
+    for await (const text of lines) {
+      if (text === '') continue;
+      const line: SyncResponseFirstLine | SyncedDocument | SyncCheckpointLine = JSON.parse(text);
+      length += text.length;
+      if ('id' in line) arrived.push(line);
+      else if ('instance' in line) {
+        if (await progress.batches?.rejects(line, progress.isResumed)) return 'more';
+        opening = { ...line, ...fieldRulesFromPull(replica.pages.facts, line, [askedMs, Date.now()]) };
+        progress.reached = 'answer';
+        progress.lag = line.lag;
+        nodes.deltasUrl = line.deltas ? nodes.url : undefined;
+        await replica.loadRule(line.rule);
+      } else {
+        [checkpoint, checkpointedCount] = [line, arrived.length];
+        if ((line.end || length >= storedLength) && !(await storeUpToCheckpoint())) return 'more';
+        ({ end } = line);
+        progress.last = line;
+      }
+    }
+  } finally {
+    if (checkpoint) await storeUpToCheckpoint();
+  }
+  if (end === undefined) throw new SyntaxError('the answer broke off');
+  return end;
+}

@@ -1,0 +1,266 @@
+/**
+ * The entry `tercet/text`: apps bind an editor such as CodeMirror or Tiptap to a text in the browser's offline replica, as a Yjs
+ * document with a version history.
+ *
+ *     editor ◄──► Yjs ◄──► draft {"text": "Hello", "yjs": "AAEC…"} ◄──► replica
+ *
+ * Each revision has the true edits, so no merge has to infer them, and the cursor stays at its word when others type.
+ *
+ * 1. An edit of this person is in the draft when its transaction ends.
+ * 2. Reading a text writes nothing. Nor do edits that a provider brings: their author stores them.
+ * 3. When the document or its history is erased, the open text loses it too, so that the next edit does not store it again.
+ */
+
+import { applyUpdate, type Doc, encodeStateAsUpdate, encodeStateVector, Item, snapshot, type Transaction } from 'yjs';
+import type { JsonObject } from '../../../core/document/json/json-values.ts';
+import { type ConcurrentLineEdit, listConcurrentLineEdits } from '../../../core/document/text/concurrent-line-edits.ts';
+import { normalizeLineEndings, reconcileEditorText } from '../../../core/document/text/editor-text.ts';
+import {
+  disableTextHistory,
+  dropUnwantedTextHistory,
+  keepsTextHistory,
+} from '../../../core/document/text/history-setting.ts';
+import {
+  flagRichText,
+  isRichText,
+  readRichText,
+  richTextFragmentNamesOf,
+  unflagRichText,
+  writeRichText,
+} from '../../../core/document/text/rich-text.ts';
+import {
+  applyDiffToYjsText,
+  cloneYjsDoc,
+  createEmptyYjsDoc,
+  decodeStoredYjsState,
+  diffYjsText,
+  hasSameTextFields,
+  mergeYjsDocInto,
+  textFieldOfDocumentBody,
+  yjsDocHasAllEditsOf,
+  yjsDocHasTextOf,
+  yjsDocOfDocumentBody,
+  yjsDocToBodyFields,
+} from '../../../core/document/text/shared-text.ts';
+import {
+  deleteYjsEditsBeyond,
+  dropContentsOfYjsEdits,
+  predatesTextErasure,
+} from '../../../core/document/text/text-erasures.ts';
+import { isTextFieldMergeable, mergeTextFields } from '../../../core/document/text/text-merge.ts';
+import { yjsTextKey } from '../../../core/document/text/text-pieces.ts';
+import { listRevisionsMergedIntoText, recordInferredTextEdit } from '../../../core/document/text/text-provenance.ts';
+import {
+  type Change,
+  diffTextVersions,
+  flagTextAsEditedLive,
+  listTextVersions,
+  textAtVersion,
+  type Version,
+  yjsSnapshotOfVersion,
+} from '../../../core/document/text/text-versions.ts';
+import { unionYjsSnapshots } from '../../../core/document/text/yjs-snapshots.ts';
+import { badRequestError } from '../../../core/errors/errors.ts';
+import type { Conflict } from '../../client/client-types.ts';
+import { portableDigest128 } from '../../client/sha256.ts';
+import { TextAuthorshipRecorder, TextRestoreTransactionOrigin } from './authorship-recorder.ts';
+
+export type { Change, Version };
+
+export interface TextMembers {
+  readonly text?: string;
+  readonly yjs?: string;
+}
+
+/** The part of a device's draft that a text needs. */
+export interface TextDraft {
+  readonly value: TextMembers | undefined;
+  /** Whether the document that `value` had before was purged. */
+  readonly isErased?: boolean;
+  /** The text calls it after an edit, with the new values of its fields. */
+  change(fields: TextMembers): void;
+  /** Calls the listener after each change of `value`, until the returned function is called. */
+  subscribe(listener: () => void): () => void;
+}
+
+export interface TextOptions {
+  /** The name under which the history shows this person's edits. */
+  readonly author: () => string;
+  /** Called at the person's first edit, and about once a minute while they go on. */
+  readonly onVersion?: () => void;
+  /**
+   * With `false`, the first edit turns the document's history off for all its editors, for good. It then has no versions, and drops
+   * deleted contents, except those of `shared`. A whiteboard stays small that way.
+   */
+  readonly history?: boolean;
+}
+
+/**
+ * The text of a draft as a Yjs document, with its history. Edits of an editor go into the draft, and synced edits reach the editor.
+ * @example
+ * const draft = memos.draft(id);
+ * await draft.ready;
+ * const text = new SharedText(draft, { author: () => 'Anna' });
+ * text.shared.insert(0, 'Hello');
+ */
+export class SharedText {
+  /** The Yjs document, for a provider of live editing, an editor of rich text, or shared types of your own. */
+  readonly doc: Doc = createEmptyYjsDoc();
+  /** Bind an editor of plain text to this. */
+  readonly shared = this.doc.getText(yjsTextKey);
+  readonly #draft: TextDraft;
+  /** The fields that the draft had last, and the edits of `doc` that stand for them. */
+  #stored = { body: {} as JsonObject, state: snapshot(this.doc) };
+
+  constructor(draft: TextDraft, { author, history = true, onVersion }: TextOptions) {
+    this.#draft = draft;
+    const authorship = new TextAuthorshipRecorder(this.doc, author);
+    let isEdited = false;
+    let isNewVersion = false;
+    this.shared.observe((_, { local }) => {
+      if (local && this.shared.length > 0) unflagRichText(this.doc);
+    });
+    this.doc.on('afterTransaction', (transaction) => {
+      if (!transaction.local || transaction.changed.size === 0) return;
+      isEdited = true;
+      if (!history) disableTextHistory(this.doc);
+      flagRichText(this.doc, portableDigest128);
+      if (!keepsTextHistory(this.doc)) flagTextAsEditedLive(this.doc);
+      else if (this.#changesText(transaction) && authorship.edited(transaction, this.#stored.state) === 'begins')
+        isNewVersion = true;
+    });
+    this.doc.on('afterAllTransactions', () => {
+      if (!isEdited) return;
+      isEdited = false;
+      this.#store();
+      if (isNewVersion) onVersion?.();
+      isNewVersion = false;
+    });
+    const unsubscribe = draft.subscribe(() => this.#follow());
+    this.doc.on('destroy', unsubscribe);
+    this.#follow();
+  }
+
+  /**
+   * Whether the text was written without its edits, as PouchDB does it. A node may infer other edits than this device. So connect
+   * `doc` to live editing only when this is false and the draft has been sent.
+   */
+  get isGuessed(): boolean {
+    const { body } = this.#stored;
+    return !yjsDocHasTextOf(decodeStoredYjsState(body) ?? createEmptyYjsDoc(), body);
+  }
+
+  /** Records of the lines that two people changed apart. `doc.getMap('clashes').delete(key)` removes one. */
+  get clashes(): ReadonlyMap<string, ConcurrentLineEdit> {
+    return listConcurrentLineEdits(this.doc);
+  }
+
+  /** Oldest first. Other methods count them from 1. */
+  versions(): readonly Version[] {
+    // The history does not count a document's own number as an author.
+    return listTextVersions(cloneYjsDoc(this.doc));
+  }
+
+  /** The text of a version, with the words that people added and removed since an earlier one. 0 is the empty text. */
+  changes({ since, version }: { readonly since: number; readonly version: number }): readonly Change[] {
+    this.#requireHistory();
+    const joined: Change[] = [];
+    for (const next of diffTextVersions(this.doc, since, version)) {
+      const last = joined.at(-1);
+      const continues = last !== undefined && last.change === next.change && last.by === next.by;
+      joined.push(continues ? { ...next, text: joined.pop()!.text + next.text } : next);
+    }
+    return joined;
+  }
+
+  /** Makes a new version with the text of an earlier one. A rich text gets its blocks and formats back. */
+  restore(version: number): void {
+    this.#requireHistory();
+    const timeMs = this.versions()[version - 1]?.timeMs;
+    if (timeMs === undefined) return;
+    const { doc } = this;
+    const old = isRichText(doc) ? readRichText(doc, yjsSnapshotOfVersion(doc, version)) : textAtVersion(doc, version);
+    const write = () => (typeof old === 'string' ? this.replace(old) : writeRichText(doc, old));
+    doc.transact(write, new TextRestoreTransactionOrigin(timeMs));
+  }
+
+  /** Changes only the words of `shared` that differ, so the cursors and edits of others keep their positions. */
+  replace(text: string): void {
+    const changes = diffYjsText(this.doc, text.replace(/\r\n/g, '\n'));
+    this.doc.transact(() => applyDiffToYjsText(this.doc, changes));
+  }
+
+  /** Stops following the draft, which stays open. */
+  close(): void {
+    this.doc.destroy();
+  }
+
+  #requireHistory(): void {
+    if (!keepsTextHistory(this.doc)) throw badRequestError('The document keeps no history.');
+  }
+
+  #changesText({ changedParentTypes }: Transaction): boolean {
+    const { doc } = this;
+    return [yjsTextKey, ...richTextFragmentNamesOf(doc)].some((name) => changedParentTypes.has(doc.share.get(name)!));
+  }
+
+  #store(): void {
+    const body = yjsDocToBodyFields(withoutUnwantedHistory(this.doc));
+    this.#stored = { body, state: snapshot(this.doc) };
+    this.#draft.change(body);
+  }
+
+  #follow(): void {
+    const { isErased: isPurged, value } = this.#draft;
+    const body = (value ?? {}) as JsonObject;
+    // The text of a deleted document stays on the screen, and the next edit brings the document back.
+    if ((value === undefined && !isPurged) || hasSameTextFields(body, this.#stored.body)) return;
+    const text = yjsDocOfDocumentBody(body, portableDigest128);
+    const isErased = body.yjs === null || predatesTextErasure(this.doc.store.clients, text.store.clients);
+    const former = cloneYjsDoc(this.doc, isErased ? undefined : this.#stored.state);
+    const known = snapshot(former);
+    if (isErased || isPurged) {
+      const erased = deleteYjsEditsBeyond(former, text);
+      mergeYjsDocInto(former, text);
+      // The editor needs the contents to show their deletion, and may answer it with an edit that stores the state.
+      this.doc.once('afterTransaction', () => dropContentsOfYjsEdits(this.doc, erased));
+    }
+    const own = decodeStoredYjsState(body) ?? createEmptyYjsDoc();
+    const next = yjsDocHasAllEditsOf(text, former)
+      ? text
+      : reconcileEditorText(former, { text, states: [own] }, portableDigest128);
+    recordInferredTextEdit(next, unionYjsSnapshots([known, snapshot(own)]), portableDigest128);
+    normalizeLineEndings(next);
+    this.#stored = { body, state: snapshot(next) };
+    applyUpdate(this.doc, encodeStateAsUpdate(next, encodeStateVector(this.doc)), this);
+  }
+}
+
+/** The document, or a copy of it if an editor holds on to deleted contents for undoing. */
+function withoutUnwantedHistory(doc: Doc): Doc {
+  if (keepsTextHistory(doc)) return doc;
+  dropUnwantedTextHistory(doc);
+  const isHeld = (piece: unknown) => piece instanceof Item && piece.deleted && piece.keep;
+  if (![...doc.store.clients.values()].some((pieces) => pieces.some(isHeld))) return doc;
+  const copy = cloneYjsDoc(doc);
+  dropUnwantedTextHistory(copy);
+  return copy;
+}
+
+/** The text with the edits of all sides, for resolving a conflict about other fields. Undefined when a person has to decide. */
+export function mergeTexts({ ancestor, sides }: Conflict<unknown>): TextMembers | undefined {
+  const bodies = sides.map(({ document }): JsonObject => ({ ...document }));
+  if (!bodies.every(isTextFieldMergeable)) return undefined;
+  const base = { ...ancestor };
+  // After a merge, the sides may share more than their one ancestor.
+  const sourcesIn = (body: JsonObject) =>
+    listRevisionsMergedIntoText(decodeStoredYjsState(body) ?? createEmptyYjsDoc()).length;
+  // Without a state, only a child of the ancestor is sure to follow no merge.
+  const generationIn = (body: JsonObject) => Number.parseInt(String(body._rev), 10);
+  const followsNoMerge = (body: JsonObject) =>
+    decodeStoredYjsState(body) ? sourcesIn(body) <= sourcesIn(base) : generationIn(body) === generationIn(base) + 1;
+  const isAll = ancestor !== undefined && bodies.every(followsNoMerge);
+  const text = isAll ? textFieldOfDocumentBody(base) : undefined;
+  const merged = mergeTextFields(bodies, { bodies: [base], text }, portableDigest128);
+  return merged === 'conflict' ? undefined : merged;
+}

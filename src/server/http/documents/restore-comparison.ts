@@ -1,0 +1,109 @@
+/**
+ * Shows `tercet restore --overwrite` the present state of a database, for the handler of `_restore`. Such a request changes nothing.
+ * It is routed like a write, so that the replica which answers it also decides on the edits that follow.
+ *
+ *     {"compare":{"catch_up":true}}                          →  {"behind":["what n3 alone has of …"]}
+ *     {"compare":{"ids":["a"],"revs":["2-b…"],"since":…}}    →  {"documents":[{"id":"a","sides":[{"rev":…,"content":…}]}]}
+ *     {"compare":{"after":"a","through":"m"}}                →  {"ids":["b","c"]}        the next live documents
+ */
+
+import { limits } from '../../../core/config/config.ts';
+import { renderDocumentParts } from '../../../core/document/document.ts';
+import type { RevisionId } from '../../../core/document/graph/revision.ts';
+import type { JsonObject } from '../../../core/document/json/json-values.ts';
+import { failure } from '../../../core/errors/errors.ts';
+import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
+import { scheduleMergeJob, textMergeWeightPerByte } from '../../../storage/database/conflicts/merge-queue.ts';
+import type { Database } from '../../../storage/database/database.ts';
+import type { DocumentRevision } from '../../../storage/database/model.ts';
+import {
+  digestOfRestorableContent,
+  type PresentDocument,
+  withoutSharedTextState,
+} from '../../../storage/database/restored-content.ts';
+import type { PurgeFence } from '../../../storage/database/storage/purge-records.ts';
+import { purgeNames } from '../../../storage/database/writing/purge-fence.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { tooManyDocumentsError } from '../exchange/request-body.ts';
+import { ownJsonField } from '../input/request-json.ts';
+
+const listedIdsMax = 2_000;
+
+/** @throws TercetError `bad_request` */
+export async function compareForRestore(
+  exchange: HttpExchange,
+  database: Database,
+  request: JsonObject,
+): Promise<object> {
+  const { databases, strategies } = exchange.services;
+  const [ids, revs = [], since = 0] = ['ids', 'revs', 'since'].map((name) => ownJsonField(request, name));
+  if (ownJsonField(request, 'catch_up') === true)
+    return {
+      behind: (await strategies?.[databases.replication(database.name).strategy].catchUp([database.name])) ?? [],
+    };
+  if (ids === undefined) return { ids: await listLiveIds(database, request) };
+  if (!Array.isArray(ids) || !Array.isArray(revs) || typeof since !== 'number') throw malformedError();
+  if (ids.length > limits.bulkDocumentsMax) throw tooManyDocumentsError();
+  const documents: PresentDocument[] = [];
+  for (const [at, id] of ids.entries()) {
+    if (typeof id !== 'string') throw malformedError();
+    await database.readable(id);
+    const revision: unknown = revs[at];
+    const backed_up = typeof revision === 'string' ? stateOfRevision(database, { id, revision }, since) : undefined;
+    documents.push({ ...(await readPresent(database, id)), backed_up });
+    await yieldIfTimeSliceOver(exchange.tenant);
+  }
+  return { documents };
+}
+
+async function listLiveIds(database: Database, request: JsonObject): Promise<readonly string[]> {
+  const [after = '', through] = [ownJsonField(request, 'after'), ownJsonField(request, 'through')];
+  if (typeof after !== 'string' || (through !== undefined && typeof through !== 'string')) throw malformedError();
+  const range = { startKey: `${after}\0`, ...(through !== undefined && { endKey: through }), limit: listedIdsMax };
+  const ids: string[] = [];
+  for await (const rows of database.allDocuments(range)) ids.push(...rows.map(({ id }) => id));
+  return ids;
+}
+
+async function readPresent(database: Database, id: string): Promise<PresentDocument> {
+  const found = database.read(id, { conflicts: true });
+  if (found.kind !== 'found') return { id, sides: [], tombstone: database.allDocumentsByIds([id])[0]?.revision };
+  const { content, hasTextState, rev, whole } = describeSide(found.document);
+  const sides = [{ rev, content }];
+  for (const loser of database.openRevisions(id, found.document.conflicts ?? [])) {
+    if (loser.kind === 'found')
+      sides.push({ rev: loser.document.revision, content: describeSide(loser.document).content });
+  }
+  if (!hasTextState) return { id, sides };
+  const read = () => ({ input: whole, weight: whole.length * textMergeWeightPerByte });
+  const isRich = await scheduleMergeJob({ tenant: `database:${database.name}`, name: 'hasFlaggedRichText', read });
+  return { id, sides, has_text_state: true, has_rich_text: isRich || undefined };
+}
+
+function describeSide(document: DocumentRevision) {
+  // A backup has a body as clients read it, which differs from the stored one for the design document of an index.
+  const whole = `{${Buffer.from(renderDocumentParts(document).rest).toString()}`;
+  const body = withoutSharedTextState(whole);
+  const attachments = document.attachments.map(({ contentType, digest, name }) => [name, contentType, digest] as const);
+  return {
+    rev: document.revision,
+    content: digestOfRestorableContent(body, attachments),
+    hasTextState: body !== whole,
+    whole,
+  };
+}
+
+/** @param sinceMs the time of the backup. A later purge may not name the revision, because a graph keeps only the latest ancestors. */
+function stateOfRevision(
+  database: Database,
+  { id, revision }: { readonly id: string; readonly revision: string },
+  sinceMs: number,
+): PresentDocument['backed_up'] {
+  if (database.revisionsDifference(new Map([[id, [revision]]])).size === 0) return 'known';
+  const covers = (fence: PurgeFence) => fence.timeMs >= sinceMs || purgeNames(fence, revision as RevisionId);
+  return database.purgeFencesOf(id).some(covers) ? 'purged' : 'unknown';
+}
+
+function malformedError() {
+  return failure('bad_request', '`compare` is not as "tercet restore" sends it.');
+}

@@ -1,0 +1,208 @@
+/**
+ * Authenticates HTTP requests and checks their rights, for the router and the endpoints. The routing table names a
+ * level for every endpoint, and the level is checked before its handler runs. Handlers of documents add checks that
+ * depend on the document.
+ *
+ * In a database whose documents have rules of their own (`documentAccessHooksOf`, as in `_users`), everybody may address a single
+ * document, and the hooks decide. Its lists are for admins.
+ *
+ * A reader has the levels of a member, but only for requests that change no document.
+ */
+
+import { failure, TercetError } from '../../../core/errors/errors.ts';
+import { peerProofFromHeaders } from '../../../core/runtime/peer-proof-headers.ts';
+import type {
+  DocumentAccessHooks,
+  Principal,
+  RequestCredentials,
+} from '../../../replication/services/node-services.ts';
+import type { Database } from '../../../storage/database/database.ts';
+import { templatesDatabaseName } from '../../../storage/database/databases.ts';
+import { isDbLockedByRestore } from '../../../storage/database/unfinished-restores.ts';
+import {
+  isDatabaseMember,
+  readOnlyAccessError,
+  requireDatabaseAdmin,
+  requireDatabaseReader,
+  requireServerAdmin,
+} from '../../access/database-security.ts';
+import { onBehalfOfHeader } from '../../access/on-behalf-of.ts';
+import { metricsReaderRole, settingsAllowSignUp, userDocumentIdPrefix } from '../../access/user-documents.ts';
+import type { HttpExchange, ReadWriteIntent } from '../exchange/exchange.ts';
+import { cookiesIfOriginTrusted, isClientUsingTls, proxyPathPrefixOf, requireLoopbackHost } from './browser-guard.ts';
+
+export type ServerAccessLevel =
+  /** Credentials are not even read: signing in, signing out. */
+  | 'nobody_asked'
+  | 'anyone'
+  /** Admins, and users with the role `_metrics`, which allows nothing else. */
+  | 'metrics'
+  | 'admin';
+
+export type DatabaseAccessLevel =
+  /** Changes of the people of a shared database. The leader checks the sender's right when it applies the change. */
+  | 'signed_in'
+  /** Reads and writes of documents: members, or users that the hooks accept. */
+  | 'document'
+  /** Answers with many documents: members, or admins only if hooks hide documents from some users. */
+  | 'list'
+  | 'database_admin'
+  | 'server_admin';
+
+/** Endpoints that a reader may use with any method. `_bulk_docs` and live editing refuse each of his edits by themselves. */
+const readOnlyUserEndpoints: ReadonlySet<string | undefined> = new Set([
+  '_bulk_docs',
+  '_collaborate',
+  '_ensure_full_commit',
+]);
+
+/** Identifies the user. Returns a promise only if that takes time. */
+export function authenticateRequest(exchange: HttpExchange): Promise<Principal> | Principal {
+  const { access } = exchange.services;
+  const editor = exchange.takeOver && access.editorTokens.check(exchange.query.get('token') ?? '', exchange.segments);
+  return editor ?? access.authenticate(credentialsOf(exchange));
+}
+
+function credentialsOf(exchange: HttpExchange): RequestCredentials {
+  const { headers, socket, url } = exchange.request;
+  return {
+    authorization: headers.authorization,
+    cookie: cookiesIfOriginTrusted(exchange),
+    peerProof: peerProofFromHeaders(headers),
+    onBehalfOf: exchange.header(onBehalfOfHeader),
+    method: exchange.method,
+    target: url ?? '/',
+    remoteAddress: socket.remoteAddress ?? '',
+  };
+}
+
+/** Renews a login in use, so that a live sync does not end with its cookie. @throws TercetError `forbidden` */
+export function setRequestPrincipal(exchange: HttpExchange, principal: Principal): void {
+  const isOpenPeer = principal.by === 'peer' && exchange.services.node.isOpen === true;
+  if (principal.by === 'admin-party' || isOpenPeer) requireLoopbackHost(exchange);
+  exchange.principal = principal;
+  if (principal.by !== 'cookie') return;
+  const renewed = exchange.services.access.renewedSessionCookie?.(credentialsOf(exchange));
+  exchange.renewedCookie = renewed && setCookieHeaderFor(exchange, renewed);
+}
+
+/**
+ * A `Set-Cookie` value for this client. A cookie set over TLS is `Secure`. Its path is the proxy's prefix, so that two
+ * clusters behind one host name do not replace each other's sessions.
+ */
+export function setCookieHeaderFor(exchange: HttpExchange, setCookie: string): string {
+  const cookie = setCookie.replace('; Path=/;', `; Path=${proxyPathPrefixOf(exchange) ?? '/'};`);
+  return isClientUsingTls(exchange) ? `${cookie}; Secure` : cookie;
+}
+
+/** @throws TercetError `unauthorized`, `forbidden` */
+export function requireServerAccessLevel(exchange: HttpExchange, level: ServerAccessLevel): void {
+  const mayWatch = level === 'metrics' && exchange.principal.roles.includes(metricsReaderRole);
+  if (level === 'admin' || (level === 'metrics' && !mayWatch)) requireServerAdmin(exchange.principal);
+}
+
+/** @throws TercetError `unauthorized`, `forbidden` */
+export function requireDatabaseAccessLevel(
+  exchange: HttpExchange,
+  database: Database,
+  level: DatabaseAccessLevel,
+): void {
+  const { principal } = exchange;
+  if (principal.isAdmin) return;
+  if (level === 'server_admin') requireServerAdmin(principal);
+  else if (level === 'signed_in') {
+    if (principal.name === undefined) throw failure('unauthorized');
+  } else if (level === 'database_admin') requireDatabaseAdmin(principal, database.security());
+  else if (documentAccessHooksOf(exchange, database) === undefined) {
+    requireDatabaseReader(principal, database.security());
+  } else if (level === 'list') requireServerAdmin(principal);
+  if (!isDbLockedByRestore(database.security())) return;
+  const reason = 'The database is being restored. If that was interrupted, an admin has to run "tercet restore" again.';
+  throw failure('service_unavailable', reason, { retryAfterSeconds: 1 });
+}
+
+/** Lets a request pass to its handler. @throws as {@link requireDatabaseAccessLevel} */
+export function authorizeDatabaseRequest(
+  exchange: HttpExchange,
+  database: Database,
+  level: DatabaseAccessLevel,
+  access: ReadWriteIntent,
+): void {
+  requireDatabaseAccessLevel(exchange, database, level);
+  if (access !== 'read' && level !== 'signed_in' && isReadOnlyUser(exchange, database)) {
+    if (!readOnlyUserEndpoints.has(exchange.segments[1]) && !isLocalDocumentWrite(exchange))
+      throw readOnlyAccessError();
+  }
+  // The request may have waited for the very `_security` that lets it in.
+  if (exchange.grant !== undefined) exchange.grant.security = database.security();
+}
+
+/** Whether an admitted user may not write. A reader who is removed while his request runs stays one, and so gains nothing. */
+export function isReadOnlyUser(exchange: HttpExchange, database: Database): boolean {
+  return (
+    documentAccessHooksOf(exchange, database) === undefined &&
+    !isDatabaseMember(exchange.principal, database.security())
+  );
+}
+
+/** PouchDB keeps a checkpoint in the database from which it pulls, so readers write local documents too. */
+export function isLocalDocumentWrite({ method, segments: [, id = ''] }: HttpExchange): boolean {
+  return (method === 'PUT' || method === 'DELETE') && (id === '_local' || id.startsWith('_local/'));
+}
+
+export function hasDatabaseAccessLevel(
+  exchange: HttpExchange,
+  database: Database,
+  level: DatabaseAccessLevel,
+): boolean {
+  try {
+    requireDatabaseAccessLevel(exchange, database, level);
+    return true;
+  } catch (error) {
+    if (error instanceof TercetError) return false;
+    throw error;
+  }
+}
+
+/**
+ * No hook checks local documents, and any user who may read them sees those of others. So where hooks hide documents, local
+ * ones are for admins, as lists are. @throws TercetError `unauthorized`, `forbidden`
+ */
+export function requireLocalDocumentAccess(exchange: HttpExchange, database: Database): void {
+  requireDatabaseAccessLevel(exchange, database, 'list');
+}
+
+/** Refuses readers. Design documents control a database, so only its admins write them. @throws TercetError `unauthorized`, `forbidden` */
+export function authorizeDocumentWrite(exchange: HttpExchange, database: Database, id: string): void {
+  if (isReadOnlyUser(exchange, database)) throw readOnlyAccessError();
+  if (exchange.principal.isAdmin || !id.startsWith('_design/')) return;
+  requireDatabaseAdmin(exchange.principal, database.security());
+}
+
+/**
+ * A replicated revision can open a conflict. A user could keep an account or its roles in the losing side, which wins when an admin
+ * deletes the other one. So where hooks guard documents, only admins replicate. @throws TercetError `unauthorized`, `forbidden`
+ */
+export function authorizeReplicatedWrite(exchange: HttpExchange, database: Database): void {
+  if (documentAccessHooksOf(exchange, database) !== undefined) requireServerAdmin(exchange.principal);
+}
+
+export function documentAccessHooksOf(exchange: HttpExchange, database: Database): DocumentAccessHooks | undefined {
+  const { access, sharing } = exchange.services;
+  return database.name === templatesDatabaseName ? sharing?.templateHooks : access.documentHooks?.(database.name);
+}
+
+/** Whether the request creates a user without the rights of an admin, and may. */
+export function isAllowedSignUp({ method, principal, segments, services }: HttpExchange, database: Database): boolean {
+  if (database.name !== '_users' || principal.isAdmin || segments.length > 2) return false;
+  const [, id] = segments;
+  const own = principal.name === undefined ? undefined : userDocumentIdPrefix + principal.name;
+  const isCreation =
+    id === undefined
+      ? method === 'POST' && own === undefined
+      : method === 'PUT' && id.startsWith(userDocumentIdPrefix) && id !== own;
+  const security = database.security();
+  const isOpen = services.access.signUpByOption ?? settingsAllowSignUp(services.settings?.sections(), security);
+  // During a restore a stranger could take the name of a user who is not back yet.
+  return isCreation && isOpen && !isDbLockedByRestore(security);
+}

@@ -1,0 +1,283 @@
+/**
+ * Prepares the revisions that clients replicate into a database with validation functions, for write-admission.ts. It tells merges
+ * from edits (document/merge/pushed-revision.ts), has the merges judged as such, and gives each edit the document to compare it with.
+ *
+ * Only a stored revision counts as accepted. So the revisions of one document are reviewed and written in rounds, one after the
+ * other, and a refused revision is never the base of another one.
+ */
+
+import type { RevisionId } from '../../../core/document/graph/revision.ts';
+import { findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
+import { revisionPathOf } from '../../../core/document/graph/revision-path.ts';
+import { looksLikeDerivedTombstone } from '../../../core/document/graph/tree-projection.ts';
+import type { ResolvableLeaf } from '../../../core/document/merge/conflict-resolution.ts';
+import {
+  findBorrowedRevisions,
+  type PushedRevision,
+  pushedAncestorsOf,
+} from '../../../core/document/merge/pushed-revision.ts';
+import { failure, TercetError, toUnknownOutcomeError } from '../../../core/errors/errors.ts';
+import { type Tenant, yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
+import { isDamagedDataError } from '../../store/damaged-values.ts';
+import { documentHistoryInWriteBatch } from '../conflicts/batch-field-versions.ts';
+import { scheduleHistoryJob } from '../conflicts/history-jobs.ts';
+import { isMergeBudgetError } from '../conflicts/merge-queue.ts';
+import type { Database } from '../database.ts';
+import type { EditOutcome, ReplicatedRevision, ValidationFunctions } from '../model.ts';
+import { asBuffer, type DocumentHead } from '../storage/records.ts';
+import { readRevisionBodyInBatch } from '../writing/edited-revision.ts';
+import { isDesignDocId, type WriteBatch } from '../writing/write-batch.ts';
+import { refusalOfMerge } from './merge-validation.ts';
+import { validationInputForReplicatedWrite, type WriteValidationInput } from './validation-input.ts';
+
+type Reviewed = ReplicatedRevision | TercetError;
+
+/** Each round waits for the disk. Further revisions of a document share the last round. */
+const roundsMax = 32;
+const leavesMax = 32;
+/** So many ancestors are searched for an outline. */
+const outlinesMax = 32;
+
+interface ReviewedWritePath {
+  readonly write: (revisions: readonly ReplicatedRevision[]) => Promise<EditOutcome[]>;
+  readonly whenCommitted: (ids: readonly string[]) => Promise<void> | undefined;
+}
+
+export class ReplicatedWriteReviewer {
+  readonly #database: Database;
+  readonly #path: ReviewedWritePath;
+  readonly #tenant: Tenant;
+
+  constructor(database: Database, path: ReviewedWritePath) {
+    this.#database = database;
+    this.#path = path;
+    this.#tenant = `database:${database.name}`;
+  }
+
+  /** Returns outcomes in the order of the revisions. Beside a merge, a failure names its revision. */
+  async write(revisions: readonly ReplicatedRevision[]): Promise<EditOutcome[]> {
+    // A plain revision needs a review only for an outline of its parent.
+    const mayHaveOutline = ({ path }: ReplicatedRevision) => path.ids.length > 1 && this.#database.keepsFieldVersions;
+    if (!revisions.some((each) => mayBeMerge(each) || mayHaveOutline(each))) return this.#path.write(revisions);
+    const outcomes = new Map<ReplicatedRevision, EditOutcome>();
+    const isWritten = (revision: ReplicatedRevision) => outcomes.get(revision)?.kind === 'written';
+    try {
+      for (const round of roundsOf(revisions)) await this.#writeRound(round, outcomes);
+      // A refused revision may build on a later one, or be an ancestor of an accepted one by now.
+      const lastWritten = new Map(revisions.flatMap((each, at) => (isWritten(each) ? [[each.id, at]] : [])));
+      const again = revisions.filter(
+        (each, at) => mayBeMerge(each) && !isWritten(each) && at < (lastWritten.get(each.id) ?? 0),
+      );
+      for (const round of roundsOf(again)) await this.#writeRound(round, outcomes);
+    } catch (cause) {
+      throw revisions.some(isWritten) ? toUnknownOutcomeError(cause) : cause;
+    }
+    return revisions.map((each) => {
+      const outcome = outcomes.get(each)!;
+      return outcome.kind === 'failed' ? { ...outcome, revision: each.revision } : outcome;
+    });
+  }
+
+  async #writeRound(round: readonly ReplicatedRevision[], outcomes: Map<ReplicatedRevision, EditOutcome>) {
+    await this.#path.whenCommitted(round.map(({ id }) => id));
+    const passed = new Map<ReplicatedRevision, ReplicatedRevision>();
+    for (const arrival of round) {
+      const reviewed = await this.#review(arrival);
+      if (reviewed instanceof TercetError) outcomes.set(arrival, { kind: 'failed', id: arrival.id, error: reviewed });
+      else passed.set(arrival, reviewed);
+      await yieldIfTimeSliceOver(this.#tenant);
+    }
+    const written = passed.size === 0 ? [] : await this.#path.write([...passed.values()]);
+    for (const [at, arrival] of [...passed.keys()].entries()) outcomes.set(arrival, written[at]!);
+  }
+
+  async #review(arrival: ReplicatedRevision): Promise<Reviewed> {
+    const { functions } = this.#database.admission.validator;
+    if (functions === undefined || arrival.author === undefined || isDesignDocId(arrival.id)) return arrival;
+    try {
+      return await this.#database.preview((batch) => {
+        const head = batch.head(arrival.id);
+        if (head === undefined) return arrival;
+        const endsSides = findRevisionGraphNode(head.graph, arrival.revision) || isDerivedTombstone(arrival);
+        return endsSides
+          ? this.#reviewEnding(batch, head, arrival, functions)
+          : this.#reviewContent(batch, head, arrival, functions);
+      });
+    } catch (error) {
+      if (!isMergeBudgetError(error) && !isDamagedDataError(error)) throw error;
+      return withCheckedFieldVersions(arrival, undefined);
+    }
+  }
+
+  /** A derived tombstone, and the parents that come with a known revision, end sides without any content for a function to judge. */
+  async #reviewEnding(
+    batch: WriteBatch,
+    head: DocumentHead,
+    arrival: ReplicatedRevision,
+    functions: ValidationFunctions,
+  ): Promise<Reviewed> {
+    const isKnown = findRevisionGraphNode(head.graph, arrival.revision) !== undefined;
+    const replaced = new Set(isKnown ? arrival.parents : [...pushedAncestorsOf(arrival), ...(arrival.parents ?? [])]);
+    const ended = head.graph.leaves
+      .filter((leaf) => !leaf.deleted && replaced.has(leaf.revision))
+      .map(({ revision }) => revision);
+    const deletions = head.graph.leaves
+      .slice(0, leavesMax)
+      .flatMap(({ deleted, revision }) => (deleted && !looksLikeDerivedTombstone(revision) ? revision : []));
+    const isSuperseded =
+      ended.length === 0 ||
+      (await scheduleHistoryJob(this.#database, head, 'areLeavesSuperseded', {
+        ...this.#requestOf(batch, head, deletions),
+        ended,
+      }));
+    const unchecked = withCheckedFieldVersions(arrival, undefined);
+    if (!isKnown) return isSuperseded && !head.deleted ? { ...unchecked, passed: functions } : unchecked;
+    return isSuperseded || !this.#mergesFields || arrival.author!.isAdmin ? unchecked : unmergedParentError();
+  }
+
+  /** All contents are read before the first wait, while they agree with `head`. */
+  async #reviewContent(
+    batch: WriteBatch,
+    head: DocumentHead,
+    arrival: ReplicatedRevision,
+    functions: ValidationFunctions,
+  ): Promise<Reviewed> {
+    const { author: sender, deleted, id, marks: fieldVersions, parents = [], path, revision } = arrival;
+    const { graph } = head;
+    const hasContent = (each: RevisionId) => findRevisionGraphNode(graph, each)?.stored === true;
+    const isComparable = createComparablePredicate(batch, head);
+    const isLive = (each: RevisionId) => isComparable(each) && !findRevisionGraphNode(graph, each)!.deleted;
+    const ancestor = pushedAncestorsOf(arrival).find(isComparable);
+    // Beside a tombstone or an unknown tree parent, the function still has to see a side that the revision ends.
+    const parent = ancestor && isLive(ancestor) ? ancestor : (parents.find(isLive) ?? ancestor);
+    if (!mayBeMerge(arrival) && (parent === undefined || hasContent(parent))) return arrival;
+    const content = validationInputForReplicatedWrite(batch, arrival)?.document;
+    if (content === undefined) return withCheckedFieldVersions(arrival, undefined);
+    const history = documentHistoryInWriteBatch(batch, head, this.#database.applySettings().digest);
+    const named = [...new Set(parents.slice(1))].filter((each) => each !== parent && isLive(each));
+    const borrowed =
+      parent && parents.length < 2
+        ? findBorrowedRevisions(history, parent, fieldVersions, pushedAncestorsOf(arrival))
+        : [];
+    const needed = parent ? [parent, ...named.filter((each) => !hasContent(each))] : [];
+    const request = this.#requestOf(batch, head, [...needed, ...named, ...borrowed]);
+    const { attachments, body } = content;
+    const pushed = { attachments, body, deleted, path, fieldVersions, parent, named, borrowed };
+    const reviewWith = (detourResults: PushedRevision['detourResults']) =>
+      scheduleHistoryJob(
+        this.#database,
+        head,
+        'reviewPushedRevision',
+        { ...request, needed, pushed: { ...pushed, detourResults } },
+        { extraWeight: body.length + (fieldVersions?.length ?? 0) },
+      );
+    const review = await reviewWith([]);
+    const checked = withCheckedFieldVersions(arrival, review.fieldVersions);
+    // Where conflicts stay, a person who resolves one may keep any side, as by `_conflicts`.
+    if (review.merged.length === 0 && named.length > 0 && fieldVersions === undefined && !this.#mergesFields)
+      return checked;
+    const { validator } = this.#database.admission;
+    for (const side of this.#mergesFields ? review.overruled : []) {
+      // The sender must be allowed to overwrite the side, or to delete it.
+      const former = { ...side, id };
+      const deletion = { ...content, deleted: true, attachments: [], body: Buffer.from('{}') };
+      const asked = [content, deletion].map((document) =>
+        validator.ask(functions, { document, former }, sender!, sender),
+      );
+      const [refusal, ofDeletion] = await Promise.all(asked);
+      if (refusal && ofDeletion) return refusal;
+    }
+    if (review.merged.length === 0) {
+      const former = parent && {
+        ...review.base!,
+        id,
+        revision: parent,
+        deleted: findRevisionGraphNode(graph, parent)!.deleted,
+        path: revisionPathOf(graph, parent),
+      };
+      if (sender!.isAdmin || review.fieldVersions === undefined) return { ...checked, former };
+      const accepts = async (steps: readonly WriteValidationInput[]) =>
+        !(await Promise.all(steps.map((step) => validator.ask(functions, step, sender!, sender)))).some(Boolean);
+      const overLeaves = review.overwritten.map((leaf) => ({ document: content, former: { ...leaf, id } }));
+      if (!(await accepts(overLeaves))) return withCheckedFieldVersions(arrival, undefined);
+      const detourResults: PushedRevision['detourResults'][number][] = [];
+      for (const { from, isOfRival, paths, to } of review.detours) {
+        const mayReturn = await accepts([{ document: content, former: { ...(former ?? content), ...from } }]);
+        if (mayReturn && (await accepts([{ document: { ...content, ...to }, former }]))) continue;
+        for (const field of paths) detourResults.push([field, isOfRival && !mayReturn ? 'forbidden' : 'unverified']);
+      }
+      const allowed = detourResults.length > 0 ? await reviewWith(detourResults) : review;
+      return { ...checked, former, marks: allowed.fieldVersions };
+    }
+    const merge = { id, functions, sides: review.merged, sender, isSendersChoice: !this.#mergesFields };
+    const refusal = await refusalOfMerge(validator, { attachments, body, deleted, revision }, merge);
+    // The function may have answered about another user, or have failed. Neither may make the device sign in or try again.
+    return refusal ? failure('forbidden', refusal.reason) : { ...checked, passed: functions };
+  }
+
+  /** The input of a job on the live leaves and some further revisions. */
+  #requestOf(batch: WriteBatch, head: DocumentHead, further: readonly RevisionId[]) {
+    const live = head.graph.leaves.slice(0, leavesMax).filter(({ deleted }) => !deleted);
+    const leaves = [...new Set([...live.map(({ revision }) => revision), ...further])].flatMap(
+      (revision): ResolvableLeaf[] => {
+        const record = readRevisionBodyInBatch(batch, head, revision);
+        const { deleted } = findRevisionGraphNode(head.graph, revision)!;
+        return record
+          ? [{ revision, deleted, attachments: record.attachments, body: record.body, stamp: record.stamp }]
+          : [];
+      },
+    );
+    // In a database without a rule, a device merges by one of its own.
+    const hasText = !this.#mergesFields && leaves.some(({ body }) => asBuffer(body).includes('"yjs":'));
+    const rule = hasText || this.#database.resolver() === 'text' ? ('text' as const) : ('merge' as const);
+    return { leaves, rule, needed: [] };
+  }
+
+  get #mergesFields(): boolean {
+    const rule = this.#database.resolver();
+    return rule === 'merge' || rule === 'text';
+  }
+}
+
+function mayBeMerge(arrival: ReplicatedRevision): boolean {
+  return arrival.marks !== undefined || (arrival.parents?.length ?? 0) > 1 || isDerivedTombstone(arrival);
+}
+
+function isDerivedTombstone({ attachments, body, deleted, revision }: ReplicatedRevision): boolean {
+  return deleted && looksLikeDerivedTombstone(revision) && body.length === 2 && attachments.length === 0;
+}
+
+/** As in CouchDB, the design documents of a request do not judge its other documents, so they are in the last round. */
+function roundsOf(revisions: readonly ReplicatedRevision[]): readonly (readonly ReplicatedRevision[])[] {
+  const counts = new Map(revisions.filter(mayBeMerge).map(({ id }) => [id, 0]));
+  const rounds: ReplicatedRevision[][] = [];
+  for (const revision of revisions.filter(({ id }) => !isDesignDocId(id))) {
+    const count = counts.get(revision.id);
+    if (count !== undefined) counts.set(revision.id, Math.min(count + 1, roundsMax - 1));
+    if (rounds.length === (count ?? 0)) rounds.push([]);
+    rounds[count ?? 0]!.push(revision);
+  }
+  const last = [...(rounds.pop() ?? []), ...revisions.filter(({ id }) => isDesignDocId(id))];
+  return last.length > 0 ? [...rounds, last] : rounds;
+}
+
+/** An admin can remove the functions, so his field versions need no check. Those of a replication have the edits of many people. */
+function withCheckedFieldVersions(arrival: ReplicatedRevision, fieldVersions: string | undefined): ReplicatedRevision {
+  return arrival.author!.isAdmin ? arrival : { ...arrival, marks: fieldVersions };
+}
+
+/** Tells whether the content or the outline of a revision is here. */
+function createComparablePredicate(batch: WriteBatch, { graph, id }: DocumentHead): (revision: RevisionId) => boolean {
+  const outlined = new Map<RevisionId, boolean | undefined>();
+  return (revision) => {
+    const node = findRevisionGraphNode(graph, revision);
+    if (node === undefined || node.stored) return node !== undefined;
+    if (batch.keepsFieldVersions && !outlined.has(revision) && outlined.size < outlinesMax)
+      outlined.set(revision, batch.fieldVersionsOf(id, revision)?.includes('"outline":'));
+    return outlined.get(revision) === true;
+  };
+}
+
+function unmergedParentError(): TercetError {
+  return failure('forbidden', 'The revision names a parent whose changes it does not have.');
+}

@@ -1,0 +1,303 @@
+/** The law of `last-write-wins` on real databases, against a model that knows only the edits: when each was made, and from which. */
+
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import {
+  replicatedRevision as arrivalOf,
+  documentEdit,
+  encodeTestBody,
+  openLeaderlessDatabase,
+  openTestDatabases,
+} from '../../../../test/support/memory-database.ts';
+import { deriveRevisionId, generationOf, revisionDigestOf } from '../../../core/document/graph/revision.ts';
+import { hlcStampOfDeviceEdit } from '../../../core/document/hlc-stamp.ts';
+import { sha256Digest128 } from '../../../core/runtime/digest.ts';
+import { systemClock } from '../../../core/runtime/system-clock.ts';
+import type { Database } from '../database.ts';
+import type { ReplicatedRevision } from '../model.ts';
+
+interface ModelEdit {
+  /** Its place among the edits, which is also its content. */
+  readonly number: number;
+  readonly base: number | undefined;
+  readonly deleted: boolean;
+  /** False for PouchDB's edits, and for a deletion whose author saw another side. */
+  readonly isTimed: boolean;
+}
+
+/** The sides that must be there, and those that may: a client without a clock can replace the latest edit, but not win for it. */
+function lawfulSides(edits: readonly ModelEdit[]) {
+  const isReplaced = ({ number }: ModelEdit) => edits.some(({ base }) => base === number);
+  const timed = edits.filter(({ isTimed }) => isTimed);
+  const latest = timed.at(-1)!;
+  const live = (some: readonly ModelEdit[]) => some.filter(({ deleted }) => !deleted).map(({ number }) => number);
+  const must = live(edits.filter((each) => (each === latest || !each.isTimed) && !isReplaced(each)));
+  return { must, oneOf: isReplaced(latest) ? live(timed) : [] };
+}
+
+function leavesOf(database: Database): ReplicatedRevision[] {
+  return database.readOpenRevisions('plan', 'all', { path: true }).flatMap((leaf) => {
+    if (leaf.kind === 'missing') return [];
+    const { body, deleted, id, parents, path, revision, stamp } = leaf.document;
+    return [{ id, revision, path: path!, deleted, body, parents, stamp, attachments: [] }];
+  });
+}
+
+const sidesOf = (leaves: readonly ReplicatedRevision[]) => leaves.filter(({ deleted }) => !deleted);
+const numberOf = ({ body }: ReplicatedRevision): number => JSON.parse(new TextDecoder().decode(body)).number;
+
+class Replicas {
+  readonly edits: ModelEdit[] = [];
+  readonly nodes: Database[] = [];
+  nowMs = 1_000_000;
+  /** What each client has pulled, and its edit of that while it is away. */
+  readonly #clients = new Map<number, { leaves: ReplicatedRevision[]; made?: ReplicatedRevision; ms?: number }>();
+
+  async open(count: number, isLeaderless: boolean): Promise<void> {
+    const clock = { ...systemClock, now: () => this.nowMs };
+    for (let at = 0; at < count; at += 1) {
+      if (isLeaderless) this.nodes.push(await openLeaderlessDatabase({ clock, resolver: 'last-write-wins' }));
+      else {
+        this.nodes.push(await (await openTestDatabases(undefined, clock, undefined, `n${at}`)).create('notes'));
+        await this.nodes[at]!.setResolver('last-write-wins');
+      }
+    }
+  }
+
+  /** Notes an edit of one of these leaves, and gives its base and content. */
+  #choose(leaves: readonly ReplicatedRevision[], planned: PlannedWrite, hasClock: boolean) {
+    const sides = sidesOf(leaves);
+    const side = sides[planned.side % sides.length];
+    const deleted = planned.deleted && side !== undefined;
+    const number = this.edits.length;
+    const isTimed = hasClock && !(deleted && sides.length > 1);
+    const base = side ?? leaves[0];
+    this.edits.push({ number, base: base && numberOf(base), deleted, isTimed });
+    return { base, deleted, isTimed, content: { number } };
+  }
+
+  async write(node: Database, planned: PlannedWrite): Promise<void> {
+    const { base, content, deleted } = this.#choose(leavesOf(node), planned, true);
+    const named = base?.deleted === false ? base.revision : undefined;
+    expect(await node.edit([documentEdit('plan', content, named, deleted)])).toMatchObject([{ kind: 'written' }]);
+  }
+
+  /** A client pulls at one visit, edits before the next one, and pushes then. */
+  async visit(client: number, node: Database, planned: PlannedWrite, hasClock: boolean): Promise<void> {
+    const { leaves, made, ms } = this.#clients.get(client) ?? {};
+    if (made !== undefined) return this.#push(client, node, made, ms);
+    if (leaves === undefined || leaves.length === 0) return void this.#clients.set(client, { leaves: leavesOf(node) });
+    const { base, content, deleted, isTimed } = this.#choose(leaves, planned, hasClock);
+    const body = encodeTestBody(content);
+    const revision = deriveRevisionId(
+      { parents: [base!.revision], deleted, body, attachmentDigests: [] },
+      sha256Digest128,
+    );
+    const path = { start: generationOf(revision), ids: [revisionDigestOf(revision), ...base!.path.ids] };
+    const own = { id: 'plan', revision, path, deleted, body, attachments: [], from: { user: undefined } };
+    this.#clients.set(client, { leaves, made: own, ...(isTimed && { ms: this.nowMs }) });
+  }
+
+  async #push(client: number, node: Database, made: ReplicatedRevision, ms: number | undefined): Promise<void> {
+    const stamp = { ms: this.nowMs, counter: 0, node: '>n0' };
+    await node.insert([ms === undefined ? made : { ...made, stamp, ageMs: this.nowMs - ms }]);
+    this.#clients.delete(client);
+  }
+
+  /** All leaves are read before any is written, so merges cross. */
+  async copy(links: readonly (readonly [from: number, to: number])[], hasStamps = true): Promise<void> {
+    const told = links.map(([from, to]) => ({ leaves: leavesOf(this.node(from)), to: this.node(to) }));
+    const bare = ({ parents, stamp, ...rest }: ReplicatedRevision) => ({ ...rest, from: { user: undefined } });
+    for (const { leaves, to } of told) {
+      const named = new Map([['plan', leaves.map(({ revision }) => revision)]]);
+      const missing = to.revisionsDifference(named).get('plan')?.missing ?? [];
+      const wanted = leaves.filter(({ revision }) => missing.includes(revision));
+      await to.insert(hasStamps ? wanted : wanted.map(bare));
+    }
+    await this.idle();
+  }
+
+  async idle(): Promise<void> {
+    for (const node of this.nodes) await node.whenConflictsResolved();
+  }
+
+  /** Brings the edits of all clients, and copies until nothing changes. */
+  async meet(copyAround: () => Promise<void>): Promise<void> {
+    for (const [client, { made, ms }] of this.#clients) if (made) await this.#push(client, this.node(client), made, ms);
+    const places = () => this.nodes.map(({ place: nodeIndex }) => nodeIndex).join();
+    for (let round = 0, before = ''; before !== places(); round += 1) {
+      expect(round, 'rounds of merges').toBeLessThan(30);
+      before = places();
+      await copyAround();
+    }
+  }
+
+  node(at: number): Database {
+    return this.nodes[at % this.nodes.length]!;
+  }
+}
+
+interface PlannedWrite {
+  readonly side: number;
+  readonly deleted: boolean;
+}
+
+const nodeIndex = fc.nat(5);
+const planned = fc.record({ side: fc.nat(2), deleted: fc.nat(3).map((number) => number === 0) });
+const steps = (clients: readonly number[]) =>
+  fc.array(
+    fc.oneof(
+      fc.record({ kind: fc.constant('write' as const), node: nodeIndex, planned }),
+      {
+        weight: 3,
+        arbitrary: fc.record({
+          kind: fc.constant('visit' as const),
+          node: nodeIndex,
+          planned,
+          client: fc.constantFrom(...clients),
+        }),
+      },
+      fc.record({
+        kind: fc.constant('copy' as const),
+        links: fc.array(fc.tuple(nodeIndex, nodeIndex), { maxLength: 4 }),
+      }),
+      fc.record({ kind: fc.constant('compact' as const), node: nodeIndex }),
+    ),
+    { maxLength: 40, size: 'max' },
+  );
+type Steps = ReturnType<typeof steps> extends fc.Arbitrary<infer Value> ? Value : never;
+
+/** Clients with these numbers are devices. The others are like PouchDB. */
+const devices = [0, 1, 2];
+const numRuns = 25;
+
+async function play(replicas: Replicas, story: Steps, hasStamps = true): Promise<void> {
+  await replicas.write(replicas.node(0), { side: 0, deleted: false });
+  await replicas.copy(replicas.nodes.map((_, at) => [0, at]));
+  for (const step of story) {
+    replicas.nowMs += 100_000;
+    if (step.kind === 'copy') await replicas.copy(step.links, hasStamps);
+    else if (step.kind === 'write') await replicas.write(replicas.node(step.node), step.planned);
+    else if (step.kind === 'visit')
+      await replicas.visit(step.client, replicas.node(step.node), step.planned, devices.includes(step.client));
+    else {
+      replicas.node(step.node).compact();
+      (await replicas.node(step.node).holdCompaction())();
+    }
+    await replicas.idle();
+  }
+}
+
+function expectEqualNodes({ nodes }: Replicas): void {
+  expect(
+    new Set(
+      nodes.map((node) =>
+        sidesOf(leavesOf(node))
+          .map(({ revision }) => revision)
+          .join(),
+      ),
+    ).size,
+  ).toBe(1);
+}
+
+describe.each(['multi-leader', 'leaderless'])('the replicas of a %s database', (strategy) => {
+  it.each([
+    ['show the latest edit of nodes and devices, and no other', devices],
+    ['keep every edit of PouchDB beside it', [0, 1, 3, 4]],
+  ])('%s', async (_, clients) => {
+    await fc.assert(
+      fc.asyncProperty(fc.integer({ min: 2, max: 6 }), steps(clients), async (count, story) => {
+        const replicas = new Replicas();
+        await replicas.open(count, strategy === 'leaderless');
+        await play(replicas, story);
+        await replicas.meet(async () => {
+          if (strategy === 'multi-leader') return replicas.copy(replicas.nodes.map((_, at) => [at, at + 1]));
+          for (let at = 0; at < count; at += 1)
+            await replicas.copy([
+              [at, at + 1],
+              [at + 1, at],
+            ]);
+        });
+        expectEqualNodes(replicas);
+        const { must, oneOf } = lawfulSides(replicas.edits);
+        const sides = sidesOf(leavesOf(replicas.node(0))).map(numberOf);
+        const spare = sides.find((number) => oneOf.includes(number));
+        expect(sides.filter((number) => number !== spare).sort((a, b) => a - b)).toEqual(must);
+      }),
+      { numRuns },
+    );
+  });
+});
+
+it('clusters that replicate with each other come to an end, and keep the latest edit', async () => {
+  await fc.assert(
+    fc.asyncProperty(fc.integer({ min: 2, max: 3 }), steps([0, 1, 3]), async (count, story) => {
+      const replicas = new Replicas();
+      await replicas.open(count, false);
+      await play(replicas, story, false);
+      await replicas.meet(() =>
+        replicas.copy(
+          replicas.nodes.map((_, at) => [at, at + 1]),
+          false,
+        ),
+      );
+      expectEqualNodes(replicas);
+      const sides = sidesOf(leavesOf(replicas.node(0))).map(numberOf);
+      expect(sides).toEqual(expect.arrayContaining(lawfulSides(replicas.edits).must));
+    }),
+    { numRuns },
+  );
+});
+
+it('replicas agree when one revision has reached them with two stamps', async () => {
+  const replicas = new Replicas();
+  await replicas.open(3, false);
+  await play(replicas, []);
+  const [root] = leavesOf(replicas.node(0));
+  for (const [at, number] of [1, 2, 1].entries()) {
+    replicas.nowMs += 1_000;
+    await replicas.node(at).edit([documentEdit('plan', { number }, root!.revision)]);
+  }
+  await replicas.copy([
+    [1, 0],
+    [1, 2],
+  ]);
+  expect([0, 2].map((at) => sidesOf(leavesOf(replicas.node(at))).map(numberOf))).toEqual([[2], [1]]);
+  await replicas.meet(() =>
+    replicas.copy([
+      [0, 1],
+      [1, 2],
+      [2, 0],
+    ]),
+  );
+  expectEqualNodes(replicas);
+  expect(sidesOf(leavesOf(replicas.node(0))).map(numberOf)).toEqual([1]);
+});
+
+describe("the time of a device's edit", () => {
+  const arrival = { ms: 1_000_000, counter: 0, node: '>n1/ann' };
+
+  it.each([
+    ['is counted back from its arrival', 300, { ms: 999_700, counter: 0, node: 'n1/ann' }],
+    ['is after that of its parent', 510_000, { ms: 500_000, counter: 1, node: 'n1/ann' }],
+    ['is unknown if it would be long before that of its parent', 600_000, arrival],
+    ['is unknown if it would be in the future', -1, arrival],
+  ])('%s', async (_, ageMs, stamp) => {
+    const replicas = new Replicas();
+    await replicas.open(1, false);
+    replicas.nowMs = 500_000;
+    await play(replicas, []);
+    const [root] = leavesOf(replicas.node(0));
+    const made = arrivalOf('plan', 3, ['c'.repeat(32), 'b'.repeat(32), ...root!.path.ids], {});
+    await replicas.node(0).insert([{ ...made, stamp: arrival, ageMs }]);
+    expect(leavesOf(replicas.node(0))).toMatchObject([{ stamp }]);
+  });
+
+  it('does not make its tombstone old enough to be forgotten', async () => {
+    const database = await openLeaderlessDatabase({ resolver: 'last-write-wins' });
+    const stamp = hlcStampOfDeviceEdit(arrival, { ageMs: 900_000, deleted: true }, []);
+    await database.insert([{ ...arrivalOf('plan', 1, ['a'.repeat(32)], {}, true), stamp }]);
+    const { dead } = await database.leaderless!.tombstones({ after: 0, through: 1, limit: 1 });
+    expect([stamp.ms, dead[0]?.deletedAtMs]).toEqual([100_000, arrival.ms]);
+  });
+});

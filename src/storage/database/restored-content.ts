@@ -1,0 +1,83 @@
+/**
+ * Tells whether a document still has the content that a backup has, for `tercet restore --overwrite`. The node and the command
+ * each compute a digest of their side, so that no body travels for the comparison.
+ */
+
+import { canonicalStoredJson } from '../../core/document/json/canonical-json.ts';
+import type { JsonObject } from '../../core/document/json/json-values.ts';
+import { parseLosslessJson } from '../../core/document/json/lossless-json.ts';
+import { sharedTypeNamesOfApp } from '../../core/document/text/copied-state.ts';
+import {
+  flagRichText,
+  hasRichTextFlag,
+  isRichText,
+  richTextFlagName,
+  richTextFragmentNamesOf,
+} from '../../core/document/text/rich-text.ts';
+import {
+  decodeStoredYjsState,
+  yjsDocOfDocumentBody,
+  yjsDocToBodyFields,
+} from '../../core/document/text/shared-text.ts';
+import { sha256Digest128 } from '../../core/runtime/digest.ts';
+
+/** A document as a node has it now. */
+export interface PresentDocument {
+  readonly id: string;
+  /** The live leaves, the winner first, each with the digest of its content. */
+  readonly sides: readonly { readonly rev: string; readonly content: string }[];
+  /** The winner of a deleted document. */
+  readonly tombstone?: string | undefined;
+  /** Whether the winner has the state of a shared text. */
+  readonly has_text_state?: boolean | undefined;
+  /** Whether that text is a rich one, which takes no plain words. */
+  readonly has_rich_text?: boolean | undefined;
+  /** What has become of the backup's revision. Absent when the request names none. */
+  readonly backed_up?: 'known' | 'unknown' | 'purged' | undefined;
+}
+
+type ComparedAttachment = readonly [name: string, contentType: string, digest: string];
+
+/** @param body canonical JSON, which {@link withoutSharedTextState} has passed */
+export function digestOfRestorableContent(body: string, attachments: readonly ComparedAttachment[]): string {
+  const files = attachments.map((each) => JSON.stringify(each)).sort();
+  return sha256Digest128(Buffer.from(`${files.join()}\n${body}`));
+}
+
+/** A node reads the state only if it names the flag, because that takes long. */
+export function hasFlaggedRichText(json: string): boolean {
+  const { yjs } = parseLosslessJson(Buffer.from(json)) as JsonObject;
+  if (typeof yjs !== 'string' || !Buffer.from(yjs, 'base64').includes(richTextFlagName)) return false;
+  const state = decodeStoredYjsState({ yjs });
+  return state !== undefined && hasRichTextFlag(state);
+}
+
+/** Whether the state has more than a text, such as the shapes of a whiteboard. No edit of `text` sets those back. */
+export function hasSharedTypesBesideText(json: string): boolean {
+  const state = json.includes('"yjs":') && decodeStoredYjsState(parseLosslessJson(Buffer.from(json)) as JsonObject);
+  return state ? sharedTypeNamesOfApp(state).some((name) => !richTextFragmentNamesOf(state).includes(name)) : false;
+}
+
+/** The edit of a backup, in the form that sets the text of the present document back. */
+export function withRestorableText(json: string, present: PresentDocument): string {
+  if (!present.has_text_state) return json;
+  const body = parseLosslessJson(Buffer.from(json)) as JsonObject;
+  const state = decodeStoredYjsState(body);
+  const doc = state && isRichText(state) ? yjsDocOfDocumentBody(body, sha256Digest128) : undefined;
+  if (doc && isRichText(doc)) {
+    // The words do not tell the blocks and formats. Releases up to 0.4.0 have stored neither words nor the flag.
+    flagRichText(doc, sha256Digest128);
+    return canonicalStoredJson({ ...body, ...yjsDocToBodyFields(doc) });
+  }
+  if (present.has_rich_text) return canonicalStoredJson({ ...body, yjs: null });
+  // The node edits its own state until it has the old words. The old state could bring back a history that was erased since.
+  return withoutSharedTextState(json);
+}
+
+/** The state of a shared text only grows, also when its words are set back. So it is no part of the content. */
+export function withoutSharedTextState(json: string): string {
+  if (!json.includes('"yjs":')) return json;
+  const { yjs, ...fields } = parseLosslessJson(Buffer.from(json)) as JsonObject;
+  const isState = yjs === null || (typeof yjs === 'string' && !/[^A-Za-z0-9+/=]/.test(yjs));
+  return isState ? canonicalStoredJson(fields) : json;
+}

@@ -1,0 +1,288 @@
+/**
+ * Builds the new revision for a client's edit (its id, parents, body and attachments), and recognises an edit that is
+ * retried. apply-writes.ts and transactions call it within a write batch.
+ *
+ * A client whose answer was lost may send the same edit again with the same `Idempotency-Key`. A revision's id covers
+ * the key. So the edit makes the same revision at any time and on any node, and an equal edit with another key makes
+ * another one. Therefore no list of keys is needed: the edit was done if the graph has its revision.
+ *
+ *     PUT {"_rev": 1-a, "n": 2}, key K   →  2-b      the answer is lost
+ *     the same again                     →  2-b      it is there: 201, also when 3-c was made from it meanwhile
+ *     the same, key L                    →  2-d      1-a is no leaf any more: 409
+ *
+ * One limit: an edit whose revision was stemmed or purged looks new. If it names its base, it is refused as a conflict. So a
+ * conflict says something of earlier attempts only where `wouldRecogniseRepetition` holds.
+ */
+
+import type { AttachmentStub } from '../../../core/document/document.ts';
+import {
+  type DigestFunction,
+  deriveRevisionId,
+  generationOf,
+  type RevisionId,
+  revisionGenerationMax,
+} from '../../../core/document/graph/revision.ts';
+import {
+  countRevisionsAboveGeneration,
+  findRevisionGraphNode,
+  type RevisionGraph,
+} from '../../../core/document/graph/revision-graph.ts';
+import { differsOnlyInFieldRuleFlag, revisionDigestUnderRules } from '../../../core/document/merge/field-rule-flags.ts';
+import { failure, TercetError } from '../../../core/errors/errors.ts';
+import type { AttachmentEdit, DocumentEdit, EditOutcome, KeepAttachmentEdit } from '../model.ts';
+import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
+import { editMayNeedCrdtState, tryAddCrdtStateOnMainThread } from '../text/crdt-state-preparer.ts';
+import { retryAfterValidationError } from './validation-pending.ts';
+import type { WriteBatch } from './write-batch.ts';
+
+/** A creation may have replaced a tombstone. At most this many tombstones with a child are tried as its base. */
+const RESURRECTIONS_MAX = 16;
+
+interface EditWithBase {
+  readonly edit: DocumentEdit;
+  readonly base: RevisionId | undefined;
+}
+
+export interface RevisionCreationSettings {
+  readonly digest: DigestFunction;
+  readonly mergesText?: boolean | undefined;
+  readonly resolver?: string | undefined;
+}
+
+export type RevisionFromEditResult =
+  | {
+      readonly kind: 'made';
+      readonly revision: RevisionId;
+      readonly parents: readonly RevisionId[];
+      readonly stubs: readonly AttachmentStub[];
+      /** The body of the edit. The state of a text that people edit together is kept in it. */
+      readonly body: Uint8Array;
+    }
+  | { readonly kind: 'failed'; readonly error: TercetError };
+
+/** @param edit is made over `base`, which is in the graph of `head` */
+export function buildRevisionFromEdit(
+  batch: WriteBatch,
+  head: DocumentHead | undefined,
+  { edit, base }: EditWithBase,
+  { digest, mergesText = false, resolver }: RevisionCreationSettings,
+): RevisionFromEditResult {
+  const generation = base === undefined ? 1 : generationOf(base) + 1;
+  if (generation > revisionGenerationMax) return { kind: 'failed', error: lastGenerationError() };
+  const before = head !== undefined && base !== undefined ? readRevisionBodyInBatch(batch, head, base) : undefined;
+  const others = edit.sides?.filter((side) => side !== base) ?? [];
+  const find = edit.attachments.length === 0 ? () => undefined : stubFinder(batch, head, before, others, generation);
+  const attachments = resolveAttachmentStubs(batch, edit.attachments, generation, find);
+  if (attachments.kind === 'missing') return { kind: 'failed', error: missingAttachmentStubError(attachments.stub) };
+  const { stubs } = attachments;
+  const parents = base === undefined ? [] : [base, ...others];
+  const { deleted } = edit;
+  // Where the later edit wins, equal edits on two nodes need a time each. No key of a client has a tab.
+  const isTimed = (batch.leaderless ?? { resolver }).resolver === 'last-write-wins';
+  const idempotencyKey = edit.idempotencyKey ?? (isTimed ? `\t${batch.node}` : undefined);
+  // An edit with a key makes the same revision on every node.
+  const writer = mergesText ? `${base} ${idempotencyKey ?? batch.node}` : undefined;
+  const text = { edited: edit.body, before: before?.body, always: mergesText, writer };
+  const body =
+    deleted || !editMayNeedCrdtState(text)
+      ? edit.body
+      : (edit.states?.bodyOf(batch, { id: edit.id, base }, text) ??
+        tryAddCrdtStateOnMainThread(batch, text) ??
+        retryAfterValidationError);
+  if (body instanceof TercetError) return { kind: 'failed', error: body };
+  const attachmentDigests = stubs.map((stub) => [stub.name, stub.blob] as const);
+  const { fieldRules } = batch;
+  // Equal edits count twice, but equal resolutions of a conflict count once. The time is for a node that has lost its earlier edit.
+  const ownKey =
+    fieldRules && parents.length < 2 ? `\t${batch.node} ${batch.incarnation} ${batch.latestTimeMs}` : undefined;
+  // The repetition of a deletion finds no sides any more, and must still find its revision.
+  const named = deleted && edit.idempotencyKey !== undefined ? parents.slice(0, 1) : parents;
+  const content = { parents: named, deleted, body, attachmentDigests, idempotencyKey: idempotencyKey ?? ownKey };
+  const revision = deriveRevisionId(content, revisionDigestUnderRules(digest, fieldRules));
+  return { kind: 'made', revision, parents, stubs, body };
+}
+
+/** Whether another node may make the same revision of this edit. */
+export function isRepeatableEdit(batch: WriteBatch, { idempotencyKey, sides = [] }: DocumentEdit): boolean {
+  return sides.length > 1 || (idempotencyKey !== undefined && !batch.isSingleLeader);
+}
+
+/** Finds a kept attachment in the base. A merge may take it from another side, and it is then new on the base's branch. */
+function stubFinder(
+  batch: WriteBatch,
+  head: DocumentHead | undefined,
+  before: RevisionBodyRecord | undefined,
+  others: readonly RevisionId[],
+  generation: number,
+): (wanted: KeepAttachmentEdit) => AttachmentStub | undefined {
+  const own = new Map(before?.attachments.map((stub) => [stub.name, stub]));
+  /** By name and digest, and by name alone. Each side is read once, and only when a stub needs it. */
+  const ofOthers = new Map<string, AttachmentStub>();
+  const keyOf = (name: string, digest = '') => `${digest} ${name}`;
+  const unread = others.toReversed();
+  return ({ digest, name, revpos }) => {
+    const named = own.get(name);
+    // A stub with another `revpos` belongs to a document that had another attachment under this name.
+    const kept = revpos === undefined || named?.revpos === revpos ? named : undefined;
+    if (head === undefined || (kept !== undefined && kept.digest === digest)) return kept;
+    while (unread.length > 0 && !ofOthers.has(keyOf(name, digest)))
+      for (const stub of readRevisionBodyInBatch(batch, head, unread.pop()!)?.attachments ?? [])
+        for (const key of [keyOf(stub.name, stub.digest), keyOf(stub.name)])
+          if (!ofOthers.has(key)) ofOthers.set(key, stub);
+    const other = ofOthers.get(keyOf(name, digest));
+    return other === undefined ? kept : { ...other, revpos: generation };
+  };
+}
+
+/** The outcome of an edit whose revision was made before. Undefined when it was not, or when it has no key. */
+export function findIdempotentEditOutcome(
+  batch: WriteBatch,
+  head: DocumentHead,
+  edit: DocumentEdit,
+  settings: RevisionCreationSettings,
+): EditOutcome | undefined {
+  if (edit.idempotencyKey === undefined) return undefined;
+  const { graph } = head;
+  for (const base of edit.base === undefined ? basesOfCreation(head) : [edit.base]) {
+    if (base !== undefined && findRevisionGraphNode(graph, base) === undefined) continue;
+    const made = buildRevisionFromEdit(batch, head, { edit, base }, settings);
+    if (made.kind === 'failed' && made.error === retryAfterValidationError) return { ...made, id: edit.id };
+    if (made.kind === 'failed') continue;
+    const revision = findWithOrWithoutRules(graph, made.revision);
+    if (revision === undefined) continue;
+    // The id does not cover the content types of attachments, so it cannot keep two such edits apart.
+    if (hasOtherContentTypes(batch, head, revision, made.stubs))
+      return { kind: 'failed', id: edit.id, error: failure('conflict') };
+    // A lost leader made the revision, and other writes overtook it before it came back. It is in the history, but the
+    // document has never shown it.
+    const tombstone = overtakenRevisionTombstoneId(
+      revision,
+      { body: made.body, attachments: made.stubs },
+      settings.digest,
+    );
+    if (tombstone !== head.winner && findRevisionGraphNode(graph, tombstone) !== undefined)
+      return { kind: 'failed', id: edit.id, error: failure('conflict', undefined, { coversEarlierAttempts: true }) };
+    return { kind: 'written', id: edit.id, revision };
+  }
+  return undefined;
+}
+
+function hasOtherContentTypes(
+  batch: WriteBatch,
+  head: DocumentHead,
+  revision: RevisionId,
+  stubs: readonly AttachmentStub[],
+): boolean {
+  if (stubs.length === 0) return false;
+  const types = new Map(stubs.map(({ contentType, name }) => [name, contentType]));
+  const stored = readRevisionBodyInBatch(batch, head, revision)?.attachments ?? [];
+  return stored.some(({ contentType, name }) => types.get(name) !== contentType);
+}
+
+/** Whether {@link findIdempotentEditOutcome} would find the revision of an earlier attempt, if there had been one. */
+export function wouldRecogniseRepetition(
+  batch: WriteBatch,
+  head: DocumentHead | undefined,
+  edit: DocumentEdit,
+  settings: RevisionCreationSettings,
+): boolean {
+  const { attachments, base, body, deleted, id, idempotencyKey } = edit;
+  // Under the other strategies, the revision may be at another replica.
+  if (idempotencyKey === undefined || !batch.isSingleLeader || batch.purgeFencesOf(id).length > 0) return false;
+  if (head === undefined) return base === undefined;
+  if (base === undefined) return !hasGapAbove(head.graph, 1) && basesOfCreation(head).length <= RESURRECTIONS_MAX;
+  const baseNode = findRevisionGraphNode(head.graph, base);
+  if (baseNode === undefined || hasGapAbove(head.graph, generationOf(base) + 1)) return false;
+  // A deletion may have been made over a later merge of its base.
+  if (deleted) return !batch.keepsFieldVersions && attachments.length === 0;
+  // The id covers kept attachments and the state of a text. Both come from the base, whose body may be compacted.
+  const text = { edited: body, before: head.body, always: settings.mergesText === true, writer: undefined };
+  if (!baseNode.stored && (head.deleted || editMayNeedCrdtState(text))) return false;
+  return attachments.length === 0 || buildRevisionFromEdit(batch, head, { edit, base }, settings).kind === 'made';
+}
+
+/** Whether the history of a revision above this generation breaks off before it. */
+function hasGapAbove(graph: RevisionGraph, generation: number): boolean {
+  const isMissing = (parent: RevisionId) => findRevisionGraphNode(graph, parent) === undefined;
+  return graph.nodes
+    .slice(0, countRevisionsAboveGeneration(graph.nodes, generation))
+    .some(({ parents }) => parents.length === 0 || parents.some(isMissing));
+}
+
+/** The setting `fields` may have come or gone since the first attempt of an edit. */
+function findWithOrWithoutRules({ nodes }: RevisionGraph, wanted: RevisionId): RevisionId | undefined {
+  const generation = generationOf(wanted);
+  return nodes
+    .slice(countRevisionsAboveGeneration(nodes, generation), countRevisionsAboveGeneration(nodes, generation - 1))
+    .find(({ revision }) => differsOnlyInFieldRuleFlag(revision, wanted))?.revision;
+}
+
+/** The tombstone that keeps the content of an overtaken revision; see late-revision.ts. */
+export function overtakenRevisionTombstoneId(
+  revision: RevisionId,
+  { attachments, body }: RevisionBodyRecord,
+  digest: DigestFunction,
+): RevisionId {
+  const attachmentDigests = attachments.map(({ name, blob }) => [name, blob] as const);
+  return deriveRevisionId({ parents: [revision], deleted: true, body, attachmentDigests }, digest);
+}
+
+/** The possible bases of a write without `_rev`: none, or a tombstone that has a child. */
+function basesOfCreation({ graph }: DocumentHead): readonly (RevisionId | undefined)[] {
+  const bases = new Set<RevisionId | undefined>([undefined]);
+  for (const { parents } of graph.nodes) {
+    const [parent] = parents;
+    if (parent !== undefined && findRevisionGraphNode(graph, parent)?.deleted === true) bases.add(parent);
+    if (bases.size > RESURRECTIONS_MAX) break;
+  }
+  return [...bases];
+}
+
+/** The attachments and body of a revision; undefined when only its id is known. */
+export function readRevisionBodyInBatch(
+  batch: WriteBatch,
+  head: DocumentHead,
+  revision: RevisionId,
+): RevisionBodyRecord | undefined {
+  if (revision === head.winner) return head;
+  return findRevisionGraphNode(head.graph, revision)?.stored === true ? batch.body(head.id, revision) : undefined;
+}
+
+export type ResolvedAttachmentStubs =
+  | { readonly kind: 'resolved'; readonly stubs: readonly AttachmentStub[] }
+  | { readonly kind: 'missing'; readonly stub: Pick<KeepAttachmentEdit, 'name' | 'revpos'> };
+
+/** @param find returns an attachment of an earlier revision */
+export function resolveAttachmentStubs(
+  batch: WriteBatch,
+  edits: readonly AttachmentEdit[],
+  generation: number,
+  find: (stub: KeepAttachmentEdit) => AttachmentStub | undefined,
+): ResolvedAttachmentStubs {
+  const stubs: AttachmentStub[] = [];
+  for (const edit of edits) {
+    const stub = edit.kind === 'keep' ? find(edit) : storedStub(edit, generation);
+    if (stub === undefined || !batch.willNameBlob(stub.blob)) return { kind: 'missing', stub: edit };
+    stubs.push(stub);
+  }
+  // The revision's digest covers the attachments, so their order must not depend on the writer.
+  stubs.sort((a, b) => (a.name < b.name ? -1 : 1));
+  return { kind: 'resolved', stubs };
+}
+
+function storedStub(edit: Extract<AttachmentEdit, { kind: 'stored' }>, generation: number): AttachmentStub {
+  const { name, contentType, blob } = edit;
+  return { name, contentType, ...blob, revpos: edit.revpos ?? generation };
+}
+
+export function missingAttachmentStubError({ name, revpos }: Pick<KeepAttachmentEdit, 'name' | 'revpos'>): TercetError {
+  const which = revpos === undefined ? '' : ` with revpos ${revpos}`;
+  return failure(
+    'missing_stub',
+    `Invalid attachment stub: no earlier revision here has the attachment "${name}"${which}.`,
+  );
+}
+
+function lastGenerationError(): TercetError {
+  return failure('bad_request', 'The revision has the highest generation there is.');
+}

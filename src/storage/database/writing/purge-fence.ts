@@ -1,0 +1,50 @@
+/**
+ * Tells an old copy of a purged revision from a revision that was written again. Both have the same id, so their stamps decide.
+ * apply-writes.ts and store-revision.ts ask here for each revision, and purge.ts for the leaves of a purged document.
+ *
+ *     n1   1-a stamped 100 ── purged at 200 ── written again, stamped 300
+ *     n2   1-a stamped 100 ── sends it, and n1 drops it ── gets the purge, and removes it ── gets 1-a stamped 300
+ *
+ * 1. A purge covers a revision that it names, unless its stamp says that it was made after the purge. A time of arrival does not
+ *    say that, because a client may bring its old copy to a replica that has not heard of the purge.
+ * 2. A replica that has a purge stores no covered revision. It drops a copy from another replica, and refuses that of a client
+ *    (admission/outdated-copies.ts). Any other revision is a new write, and gets a later stamp, whatever the clocks say.
+ *
+ * So purges and revisions may reach a replica in any order.
+ */
+
+import type { RevisionId } from '../../../core/document/graph/revision.ts';
+import { encodeHlcStampAuthor, type HlcStamp, parseHlcStampAuthor } from '../../../core/document/hlc-stamp.ts';
+import type { ReplicatedPurge } from '../model.ts';
+import { purgeRetentionMs } from '../storage/purge-records.ts';
+import type { WriteBatch } from './write-batch.ts';
+
+interface StampedRevision {
+  readonly revision: RevisionId;
+  readonly stamp?: HlcStamp | undefined;
+}
+
+export function purgeNames({ ancestors, revisions }: Omit<ReplicatedPurge, 'id'>, revision: RevisionId): boolean {
+  return revisions.includes(revision) || ancestors.includes(revision);
+}
+
+/** Rule 1. Replicas forget a purge at different times, so all of them must take a copy that arrives after the first one may have. */
+export function purgeCovers(purge: Omit<ReplicatedPurge, 'id'>, { revision, stamp }: StampedRevision): boolean {
+  const isArrivalTime = stamp !== undefined && parseHlcStampAuthor(stamp).isArrivalTime;
+  return (stamp?.ms ?? 0) <= purge.timeMs + (isArrivalTime ? purgeRetentionMs : 0) && purgeNames(purge, revision);
+}
+
+export function isCoveredByPurge(batch: WriteBatch, id: string, stamped: StampedRevision): boolean {
+  return batch.purgeFencesOf(id).some((fence) => purgeCovers(fence, stamped));
+}
+
+/** The stamp with which a revision is stored (rule 2). */
+export function stampAfterPurges(batch: WriteBatch, id: string, stamped: StampedRevision): HlcStamp | undefined {
+  const covering = batch.purgeFencesOf(id).filter((fence) => purgeCovers(fence, stamped));
+  if (covering.length === 0) return stamped.stamp;
+  const ms = covering.reduce((latest, { timeMs }) => Math.max(latest, timeMs + 1), batch.latestTimeMs);
+  const author = stamped.stamp ? parseHlcStampAuthor(stamped.stamp) : { node: batch.ownNode, user: undefined };
+  const stamp = { ms, counter: 0, node: encodeHlcStampAuthor({ ...author, isArrivalTime: false }) };
+  batch.seeStamp(stamp);
+  return stamp;
+}

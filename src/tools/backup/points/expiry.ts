@@ -1,0 +1,92 @@
+/**
+ * Deletes the chains that `--keep` needs no more, and the data of points that never got a manifest. continuous-backup.ts runs it
+ * beside the writer.
+ *
+ * 1. A chain stays if it is the newest, or has a point after the cutoff.
+ * 2. Of the chains that began by the cutoff, all stay down to the first that can be restored. The first that can be restored
+ *    without gaps stays too. Both are read before anything is deleted.
+ * 3. A marker hides a chain before its first object is deleted, and is deleted last. So no reader meets half a chain.
+ */
+
+import { forEachConcurrently } from '../../../core/runtime/bounded-concurrency.ts';
+import type { ObjectRequestOptions, ObjectStore } from '../../../storage/objects/object-store.ts';
+import { formatCount } from '../../reporting/counts.ts';
+import type { CliProgressReporter } from '../../reporting/progress.ts';
+import { encodePointRecord, isCompletePoint, type PointManifest } from './manifest.ts';
+import { type PointObject, pointObjectNames } from './object-names.ts';
+import { chainsBegunBy, PointArchive, type PointChain } from './point-archive.ts';
+import { pointReadsAtOnce } from './point-data.ts';
+import { findDamagedData } from './verify-points.ts';
+
+interface ExpiryOptions extends ObjectRequestOptions {
+  /** The earliest time that has to stay restorable. */
+  readonly cutoffMs: number;
+  readonly progress: CliProgressReporter;
+}
+
+export interface PointsExpiryResult {
+  readonly expired: readonly PointChain[];
+  /** Until another chain begins, no earlier cutoff lets more expire. */
+  readonly nextCutoffMs: number;
+}
+
+/** @throws ObjectStoreError */
+export async function expirePoints(store: ObjectStore, options: ExpiryOptions): Promise<PointsExpiryResult> {
+  const { cutoffMs, progress, signal } = options;
+  const archive = await PointArchive.open(store, { signal });
+  const expired = await chooseExpiredChains(archive, options);
+  const doomed = [...archive.expiredObjects, ...(await findOrphans(archive))];
+  for (const chain of expired) {
+    const { first } = chain;
+    const last = archive.chains[archive.chains.indexOf(chain) + 1]!.first - 1;
+    const name = pointObjectNames.expired(first, last);
+    await store.put(name, encodePointRecord(first, { last }), { signal });
+    doomed.push({ kind: 'expired', name, bytes: 0, number: first, last });
+    for (const object of archive.objects.values())
+      if (first <= object.number && object.number <= last) doomed.push(object);
+  }
+  let done = 0;
+  for (const areMarkers of [false, true]) {
+    const objects = doomed.filter(({ kind }) => (kind === 'expired') === areMarkers);
+    await forEachConcurrently(objects, pointReadsAtOnce, async ({ name }) => {
+      await store.delete(name, { signal });
+      if (++done % 100 === 0) progress.show(`Expiry: ${formatCount(done)} of ${formatCount(doomed.length)} objects`);
+    });
+  }
+  const later = archive.chains.map(({ firstAtMs }) => firstAtMs).filter((atMs) => atMs > cutoffMs);
+  return { expired, nextCutoffMs: Math.min(...later) };
+}
+
+async function chooseExpiredChains(archive: PointArchive, options: ExpiryOptions): Promise<PointChain[]> {
+  const { cutoffMs, progress } = options;
+  const old = chainsBegunBy(archive.chains, cutoffMs);
+  const mayExpire = (chain: PointChain) => chain !== archive.chains.at(-1) && chain.lastAtMs <= cutoffMs;
+  const isIntact = async (manifests: readonly PointManifest[]) =>
+    manifests.length > 0 &&
+    (await findDamagedData(archive, manifests, (text) => progress.show(`Checking before expiry: ${text}`))).length ===
+      0;
+  const expired: PointChain[] = [];
+  let found: 'nothing' | 'with_gaps' | 'whole' = 'nothing';
+  for (const [index, chain] of old.entries()) {
+    let isNeeded: boolean = found === 'nothing';
+    if (isNeeded && !old.slice(index + 1).some(mayExpire)) break;
+    if (found !== 'whole') {
+      const { manifests } = await archive.readChain(chain);
+      if (await isIntact(manifests.slice(0, manifests.findIndex(isCompletePoint) + 1)))
+        [found, isNeeded] = ['whole', true];
+      else if (found === 'nothing' && (await isIntact(manifests.slice(0, 1)))) found = 'with_gaps';
+    }
+    if (!isNeeded && mayExpire(chain)) expired.push(chain);
+  }
+  return expired;
+}
+
+/** Data whose number another attempt has taken, in the newest chain. Orphans in earlier chains expire with those. */
+async function findOrphans(archive: PointArchive): Promise<PointObject[]> {
+  const chain = archive.chains.at(-1);
+  if (chain === undefined) return [];
+  const { manifests } = await archive.readChain(chain);
+  return [...archive.objects.values()].filter(
+    (object) => object.kind === 'data' && (manifests[object.number - chain.first]?.id ?? object.id) !== object.id,
+  );
+}

@@ -1,0 +1,41 @@
+/** The names of the objects of continuous backups (README.md). Objects with other names are never read or deleted. */
+
+import type { ListedObject, ObjectRequestOptions, ObjectStore } from '../../../storage/objects/object-store.ts';
+
+const prefix = 'points/';
+const pattern = /^points\/(\d{10})\.(?:(manifest|summary|damage)|data-([0-9a-f]{16})-\d{6}|expired-(\d{10}))$/;
+
+export type PointObject = ListedObject & { readonly number: number } & (
+    | { readonly kind: 'manifest' | 'summary' | 'damage' }
+    | { readonly kind: 'data'; readonly id: string }
+    | { readonly kind: 'expired'; readonly last: number }
+  );
+
+const padded = (number: number) => String(number).padStart(10, '0');
+
+export const pointObjectNames = {
+  manifest: (number: number) => `${prefix}${padded(number)}.manifest`,
+  data: ({ id, number }: { readonly id: string; readonly number: number }, index: number) =>
+    `${prefix}${padded(number)}.data-${id}-${String(index).padStart(6, '0')}`,
+  summary: (last: number) => `${prefix}${padded(last)}.summary`,
+  damage: (chain: number) => `${prefix}${padded(chain)}.damage`,
+  expired: (first: number, last: number) => `${prefix}${padded(first)}.expired-${padded(last)}`,
+} as const;
+
+/** The objects of the points from `first` on, in the order of their numbers. */
+export async function listPointObjects(
+  store: ObjectStore,
+  first: number,
+  options: ObjectRequestOptions,
+): Promise<PointObject[]> {
+  const objects: PointObject[] = [];
+  for await (const listed of store.list(prefix, { ...options, after: `${prefix}${padded(first)}` })) {
+    const [, digits, kind, id, last] = pattern.exec(listed.name) ?? [];
+    if (digits === undefined) continue;
+    const object = { ...listed, number: Number(digits) };
+    if (id !== undefined) objects.push({ ...object, kind: 'data', id });
+    else if (last !== undefined) objects.push({ ...object, kind: 'expired', last: Number(last) });
+    else objects.push({ ...object, kind: kind as 'manifest' | 'summary' | 'damage' });
+  }
+  return objects;
+}

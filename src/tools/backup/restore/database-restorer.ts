@@ -1,0 +1,340 @@
+/** Restores one database of a backup for restore-backup.ts: creates it if needed, then writes bounded batches. */
+
+import type { RevisionId } from '../../../core/document/graph/revision.ts';
+import { looksLikeDerivedTombstone } from '../../../core/document/graph/tree-projection.ts';
+import { defaultDatabaseSettings } from '../../../storage/database/settings.ts';
+import { isDbLockedByRestore } from '../../../storage/database/unfinished-restores.ts';
+import {
+  adminDatabaseUrlPath,
+  fetchDatabaseSecurity,
+  ignoreNotFound,
+  requestJsonWithRetry,
+} from '../../admin/database-requests.ts';
+import type { RunningNodeClient } from '../../admin/running-node-client.ts';
+import { formatCountWithNoun } from '../../reporting/counts.ts';
+import { type BackupLeafMetadata, readBackupLineContent } from '../format/line-contents.ts';
+import type { BackupDatabaseHeader, BackupLine } from '../format/lines.ts';
+import { RestoreAttachmentSpool } from './attachment-spool.ts';
+import type { RestoreDamageGuard } from './damage-guard.ts';
+import {
+  type BackupLeafRevision,
+  backupRevisionToNewEditJson,
+  type DocumentRestoreOutcome,
+  type PredictedRestoreOutcome,
+  predictRestoreOutcomes,
+  toBackupLeafRevision,
+} from './documents.ts';
+import type { RestoreJournal } from './journal.ts';
+import type { RestoreOptions } from './options.ts';
+import { type DatabaseRestoreResult, RestoreOutcomeTally } from './outcome-tally.ts';
+import {
+  createDatabaseForRestore,
+  describeReplicationSettingsDiff,
+  raiseReplicationFactorOnRestore,
+  restoreFieldRules,
+} from './replication.ts';
+import {
+  type RestorePayloadDocument,
+  type RestoreRefusalReason,
+  RestoreRequestSender,
+  restoreBatchBytesMax,
+  restoreBatchDocumentsMax,
+} from './request-sender.ts';
+import { DatabaseRightsRestorer, fetchSecurityIfDatabaseUsed } from './rights-restorer.ts';
+import { restoredCopyLosesTemplateRules, withNonMergingResolver } from './templates.ts';
+
+interface DatabaseRestoreOptions extends RestoreOptions {
+  readonly name: string;
+  readonly settings: BackupDatabaseHeader;
+  readonly journal: RestoreJournal;
+  readonly guard: RestoreDamageGuard;
+}
+
+type PendingDocument = BackupLeafRevision & RestorePayloadDocument;
+
+const noMetadata: BackupLeafMetadata = { attachments: [] };
+
+export class DatabaseRestorer {
+  readonly #node: RunningNodeClient;
+  readonly #options: DatabaseRestoreOptions;
+  readonly #path: string;
+  readonly #requests: RestoreRequestSender;
+  readonly #tally: RestoreOutcomeTally;
+  readonly #isNew: boolean;
+  readonly #isInUse: boolean;
+  readonly #rights: DatabaseRightsRestorer;
+  #previousId: string | undefined;
+  #metadata = noMetadata;
+  /** The last leaf, whose attachment contents may still be coming. */
+  #last: { readonly document: BackupLeafRevision; readonly contents: RestoreAttachmentSpool } | undefined;
+  #batch: PendingDocument[] = [];
+  #batchBytes = 0;
+
+  private constructor(node: RunningNodeClient, options: DatabaseRestoreOptions, prepared: PreparedDatabase) {
+    this.#node = node;
+    this.#options = options;
+    this.#path = adminDatabaseUrlPath(options.name);
+    this.#requests = new RestoreRequestSender(node, this.#path);
+    this.#tally = new RestoreOutcomeTally(options.name, options.progress, options.settings.documents);
+    this.#tally.notes.push(...prepared.notes);
+    this.#isNew = prepared.isNew;
+    this.#isInUse = prepared.isInUse;
+    this.#rights = prepared.rights;
+  }
+
+  static async begin(node: RunningNodeClient, options: DatabaseRestoreOptions): Promise<DatabaseRestorer> {
+    return new DatabaseRestorer(
+      node,
+      options,
+      await (options.isDryRun ? previewDatabase : prepareDatabase)(node, options),
+    );
+  }
+
+  async addLine(line: BackupLine): Promise<void> {
+    const { guard, ids } = this.#options;
+    if (line.kind === 'local' && ids !== undefined) return;
+    const content = readBackupLineContent(line);
+    if (content.kind === 'data') return this.#last?.contents.add(content.bytes);
+    await this.#finishLast();
+    if (content.kind === 'attachments') {
+      this.#metadata = content.metadata;
+      if (content.purges !== undefined) await this.#restorePurges(content.purges);
+    } else if (content.kind === 'doc') {
+      const document = toBackupLeafRevision(content.leaf, this.#metadata, this.#previousId, guard.damageOf(line));
+      this.#metadata = noMetadata;
+      this.#previousId = document.id;
+      if (ids?.has(document.id) === false) return;
+      // The leaves of a document stay together, because a rule for conflicts would merge a part of them.
+      const isFull = this.#batch.length >= restoreBatchDocumentsMax || this.#batchBytes >= restoreBatchBytesMax;
+      if (isFull && (document.isWinner || this.#batchBytes >= 2 * restoreBatchBytesMax)) await this.#send();
+      this.#last = { document, contents: new RestoreAttachmentSpool() };
+    } else if (content.kind === 'local') {
+      await this.#writeLocal(content);
+    } else if (content.kind === 'unreadable') {
+      if (content.localId === undefined) guard.refuseLine(line);
+      else if (await this.#lacksLocal(content.localId))
+        this.#countOutcome(content.localId, 'refused', guard.refuseDocument(guard.damageOf(line)!));
+    }
+  }
+
+  async end(): Promise<DatabaseRestoreResult> {
+    await this.#finishLast();
+    await this.#send();
+    const { ids, isDryRun, name, journal } = this.#options;
+    if (isDryRun) return this.#tally;
+    await this.#rights.letUsersIn();
+    if (ids === undefined) await journal.end(name);
+    return this.#tally;
+  }
+
+  /** A database that is in use has its own purges, and a restore removes nothing from it. */
+  async #restorePurges(purges: readonly object[]): Promise<void> {
+    if (this.#isInUse || this.#options.isDryRun) return;
+    for (const reason of await this.#requests.writePurges(purges))
+      this.#tally.notes.push(`A purge is forgotten: ${reason}`);
+  }
+
+  async #finishLast(): Promise<void> {
+    if (this.#last === undefined) return;
+    const { contents: spool, document } = this.#last;
+    this.#last = undefined;
+    try {
+      // The backup could not read the rest, and a line of it says so.
+      if (!document.damage && spool.length < document.attachments.reduce((sum, { length }) => sum + length, 0)) {
+        // The gaps of a backup do not decide the exit code of a restore of chosen documents.
+        if (this.#options.ids !== undefined)
+          this.#countOutcome(document.id, 'refused', 'The backup lacks an attachment.');
+        return;
+      }
+      const contents = await spool.toBufferOrBlob();
+      if (contents instanceof Blob) {
+        await this.#send();
+        await this.#restore([{ ...document, contents }]);
+      } else {
+        this.#batch.push({ ...document, contents });
+        this.#batchBytes += document.text.length + contents.length;
+      }
+    } finally {
+      await spool.discard();
+    }
+  }
+
+  async #send(): Promise<void> {
+    const batch = this.#batch;
+    this.#batch = [];
+    this.#batchBytes = 0;
+    await this.#restore(batch);
+  }
+
+  async #restore(batch: readonly PendingDocument[]): Promise<void> {
+    const before = this.#isNew ? undefined : await this.#predictOutcomes(batch);
+    const isMissing = (at: number) => before === undefined || ['restored', 'conflict'].includes(before[at]!.outcome);
+    const refusals = await this.#writeSound(batch, 'revisions', isMissing);
+    // A rule for conflicts may have resolved a conflict as soon as the revision was joined.
+    const isContested = this.#options.revives && before?.some(({ outcome }) => outcome === 'conflict') === true;
+    // After a switch of strategy, a forgotten deletion shows only when an old revision arrives.
+    const mayBeForgotten = before?.some(({ outcome, present }) => outcome === 'restored' && present === undefined);
+    const after = isContested || mayBeForgotten === true ? await this.#predictOutcomes(batch) : before;
+    const edits: (PendingDocument & PredictedRestoreOutcome)[] = [];
+    for (const [at, document] of batch.entries()) {
+      const first = before?.[at];
+      const wanted = first && refusals[at] === undefined ? this.#wantedEdit(document, first, after![at]!) : undefined;
+      // The tombstone of a merged branch is no leaf that the operator knows of.
+      if (refusals[at] === undefined && looksLikeDerivedTombstone(document.revision as RevisionId)) continue;
+      const staysDeleted = first?.outcome === 'restored' && after![at]!.outcome === 'deleted';
+      const outcome = staysDeleted ? 'deleted' : (first?.outcome ?? 'restored');
+      if (document.deleted || !document.isWinner) this.#tally.hiddenLeaves += 1;
+      if (wanted === undefined) {
+        const counted = this.#countOutcome(document.id, outcome, refusals[at]);
+        if (edits.at(-1)?.id !== document.id) this.#addExample(document, counted, first?.present);
+      } else
+        edits.push({
+          ...document,
+          ...wanted,
+          text: backupRevisionToNewEditJson(document, wanted.present),
+          origin: undefined,
+        });
+    }
+    for (const [at, refusal] of (await this.#writeSound(edits, 'edits', () => true)).entries())
+      this.#tally.addExample(edits[at]!.id, this.#countOutcome(edits[at]!.id, edits[at]!.outcome, refusal));
+  }
+
+  /** A deletion of the backup is named only where it follows a revision that the database has. */
+  #addExample({ deleted, id, isWinner }: BackupLeafRevision, outcome: DocumentRestoreOutcome, present?: string): void {
+    if (!deleted) this.#tally.addExample(id, outcome);
+    else if (isWinner && outcome === 'restored' && present !== undefined) this.#tally.addExample(id, 'removed');
+  }
+
+  #predictOutcomes(documents: readonly BackupLeafRevision[]): Promise<readonly PredictedRestoreOutcome[]> {
+    return this.#requests.sendInHalves(documents, {
+      send: (some) => predictRestoreOutcomes(this.#node, this.#path, some),
+      onRowRefused: (_, error) => Promise.reject(error),
+    });
+  }
+
+  /** Undefined unless the content is written as a new revision, after the one that the database shows. */
+  #wantedEdit(
+    { isWinner }: BackupLeafRevision,
+    before: PredictedRestoreOutcome,
+    after: PredictedRestoreOutcome,
+  ): PredictedRestoreOutcome | undefined {
+    const { overwrites, revives } = this.#options;
+    if (revives && after.outcome === 'deleted') return { ...after, outcome: 'revived' };
+    if (!overwrites || !isWinner || (before.outcome !== 'newer' && before.outcome !== 'conflict')) return undefined;
+    return { outcome: 'overwritten', present: (after.outcome === 'newer' ? after : before).present };
+  }
+
+  /** Counts a leaf. Conflicts and deleted leaves count too. */
+  #countOutcome(id: string, predicted: DocumentRestoreOutcome, refusal: RestoreRefusalReason): DocumentRestoreOutcome {
+    const outcome = this.#tally.count(id, predicted, refusal);
+    if (this.#options.name === '_users') this.#options.rightsReport.recordAccount(id, outcome);
+    return outcome;
+  }
+
+  /** Leaves damaged leaves out, and refuses those that the database needs. */
+  async #writeSound(
+    documents: readonly PendingDocument[],
+    kind: 'revisions' | 'edits',
+    isNeeded: (at: number) => boolean,
+  ): Promise<readonly RestoreRefusalReason[]> {
+    const sound = documents.filter(({ damage }) => damage === undefined);
+    const refusals = await this.#write(sound, kind);
+    let next = 0;
+    return documents.map(({ damage }, at) => {
+      if (damage === undefined) return refusals[next++];
+      return isNeeded(at) ? this.#options.guard.refuseDocument(damage) : undefined;
+    });
+  }
+
+  /** In a dry run, every write counts as taken. */
+  async #write(
+    ...[documents, kind]: Parameters<RestoreRequestSender['write']>
+  ): Promise<readonly RestoreRefusalReason[]> {
+    return this.#options.isDryRun ? documents.map(() => undefined) : this.#requests.write(documents, kind);
+  }
+
+  async #lacksLocal(id: string): Promise<boolean> {
+    const path = `${this.#path}/_local/${encodeURIComponent(id.slice('_local/'.length))}`;
+    return this.#isNew || (await ignoreNotFound(requestJsonWithRetry(this.#node, 'GET', path))) === undefined;
+  }
+
+  /** Writes a local document unless the database has one with this id. */
+  async #writeLocal({ id, text }: { readonly id: string; readonly text: string }): Promise<void> {
+    await this.#send();
+    if (!(await this.#lacksLocal(id))) return;
+    const [refusal] = await this.#write([{ text, attachments: [], contents: Buffer.alloc(0) }], 'revisions');
+    if (refusal !== undefined) this.#countOutcome(id, 'refused', refusal);
+  }
+}
+
+interface PreparedDatabase {
+  readonly isNew: boolean;
+  readonly isInUse: boolean;
+  readonly notes: string[];
+  readonly rights: DatabaseRightsRestorer;
+}
+
+/** Says what {@link prepareDatabase} would do, and writes nothing. */
+async function previewDatabase(node: RunningNodeClient, options: DatabaseRestoreOptions): Promise<PreparedDatabase> {
+  const { ids, name, replaces, rightsReport, settings } = options;
+  const path = adminDatabaseUrlPath(name);
+  const present = await fetchDatabaseSecurity(node, name);
+  const inUse = present && (replaces ? present : await fetchSecurityIfDatabaseUsed(node, name));
+  const rights = new DatabaseRightsRestorer(node, options);
+  rights.preview(inUse);
+  if (ids === undefined || inUse === undefined) rightsReport.databases.push(rights.outcome);
+  const notes = present === undefined ? ['It is created.'] : [];
+  if (present !== undefined && replaces) {
+    const { doc_count } = await requestJsonWithRetry<{ readonly doc_count: number }>(node, 'GET', path);
+    notes.push(`It is deleted first, with its ${formatCountWithNoun(doc_count, 'document')}.`);
+    const changed = await describeReplicationSettingsDiff(
+      node,
+      path,
+      await raiseReplicationFactorOnRestore(node, settings),
+    );
+    if (changed !== undefined) notes.push(`It gets the settings of the backup: ${changed}.`);
+  }
+  return { isNew: present === undefined || replaces, isInUse: inUse !== undefined, notes, rights };
+}
+
+/** Creates the database with its settings, unless it exists. */
+async function prepareDatabase(node: RunningNodeClient, options: DatabaseRestoreOptions): Promise<PreparedDatabase> {
+  const { ids, name, progress, replaces, rightsReport, settings } = options;
+  const path = adminDatabaseUrlPath(name);
+  const { revs_limit, purged_infos_limit } = settings;
+  const isOutside = restoredCopyLosesTemplateRules(settings, name);
+  const grown = await raiseReplicationFactorOnRestore(node, settings);
+  const replication = isOutside ? withNonMergingResolver(grown) : grown;
+  const put = (at: string, value: unknown) => requestJsonWithRetry(node, 'PUT', `${path}${at}`, value);
+  const notes: string[] = [];
+  // The next run could not tell this, once the database is deleted.
+  const changed = replaces ? await describeReplicationSettingsDiff(node, path, replication) : undefined;
+  if (changed !== undefined)
+    progress.print(`${name} gets the settings of the backup: ${changed}. "tercet switch" changes them.`);
+  const rights = new DatabaseRightsRestorer(node, options);
+  await rights.prepare(replaces);
+  const { isNew, lacks } = await createDatabaseForRestore(node, name, replication);
+  if (isNew && lacks !== undefined) notes.push(lacks);
+  if (isNew && isOutside)
+    notes.push(
+      `The rule and the quota of the template of ${settings.database} do not apply to it, so it merges no conflicts.`,
+    );
+  if (isNew && lacks === undefined && Number(replication.n) > Number(settings.replication?.n))
+    notes.push(`It has n=${replication.n} in this cluster, and had n=${settings.replication?.n} in the backup.`);
+  // An admin's app may have created a replaced database again, before this command did.
+  const inUse = isNew || replaces ? undefined : await fetchSecurityIfDatabaseUsed(node, name);
+  const otherRules = isNew ? undefined : await restoreFieldRules(node, path, replication, inUse !== undefined);
+  if (otherRules !== undefined) notes.push(otherRules);
+  if (inUse === undefined) {
+    const unusual = [
+      { at: '/_revs_limit', value: revs_limit, usual: defaultDatabaseSettings.revisionsLimit },
+      { at: '/_purged_infos_limit', value: purged_infos_limit, usual: defaultDatabaseSettings.purgedInfosLimit },
+    ].filter(({ usual, value }) => value !== undefined && value !== usual);
+    for (const { at, value } of unusual) await put(at, value);
+  }
+  // The rights come last, so the next restore finishes the work of one that ends in between.
+  await rights.applyRights(inUse);
+  if (ids === undefined || inUse === undefined) rightsReport.databases.push(rights.outcome);
+  // An interrupted restore may have ended before the purges.
+  return { isNew, isInUse: inUse !== undefined && !isDbLockedByRestore(inUse), notes, rights };
+}

@@ -1,0 +1,77 @@
+/** The CLI command `tercet dev`, run by main.ts: starts a local trial cluster with sample data, and prints a guide. */
+
+import { realpathSync } from 'node:fs';
+import { OptionsError } from '../../core/config/config.ts';
+import { DevCluster, type DevClusterOptions } from '../dev/dev-cluster.ts';
+import { formatDevClusterGuide } from '../dev/guide.ts';
+import { type CliProgressReporter, createCliProgressReporter } from '../reporting/progress.ts';
+import { type CliFlagTable, formatCommandHelp, parseCommandLine } from './input/flags.ts';
+import { onShutdownSignal } from './input/process-signals.ts';
+
+const devFlags = {
+  fresh: { help: 'Start over: delete the data of earlier starts.' },
+  nodes: { value: 'COUNT', help: 'How many nodes, 1 to 9 (default 3).' },
+  data: { value: 'DIR', help: 'Where the nodes keep their data (default .tercet).' },
+  port: { value: 'PORT', help: 'First port; taken ones are skipped (default 5984). 0 takes any.' },
+  share: { value: 'ADDRESS', help: 'Let invited phones open the apps at this address of this machine.' },
+} as const satisfies CliFlagTable;
+
+const description = `Runs a cluster on this machine to try things with: real processes, real data directories, everybody is admin. The
+sample database "calendar" holds the public holidays of the world in the years around now and takes writes on every
+node; "ledger" has one leader; "carts" has none, and answers when a majority of its replicas has.`;
+
+/** The origins of the web pages that may use the nodes. By default these are the pages that this machine serves. */
+const corsVariable = 'TERCET_CORS_ORIGINS';
+const keepAliveMs = 60_000;
+
+/** @returns the exit code, after all nodes have stopped @throws OptionsError */
+export async function runDevCommand(argv: readonly string[]): Promise<number> {
+  const read = parseCommandLine(devFlags, argv);
+  if (read.kind === 'help') {
+    process.stdout.write(formatCommandHelp('tercet dev [flags]', description, devFlags));
+    return 0;
+  }
+  const options: DevClusterOptions = {
+    isFresh: read.values.has('fresh'),
+    count: wholeNumber('nodes', read.values.get('nodes')?.[0] ?? '3', { min: 1, max: 9 }),
+    directory: read.values.get('data')?.[0] ?? '.tercet',
+    port: wholeNumber('port', read.values.get('port')?.[0] ?? '5984', { min: 0, max: 65_535 }),
+    share: read.values.get('share')?.[0],
+    corsOrigins: process.env[corsVariable] || 'loopback',
+    program: realpathSync(process.argv[1]!),
+  };
+  const progress = createCliProgressReporter(process.stdout, () => performance.now());
+  const cluster = new DevCluster(options, progress);
+  printIgnoredVariables(progress);
+  const stopping = new Promise<'stop'>((resolve) => onShutdownSignal(() => resolve('stop')));
+  // The timer keeps this process alive after all its nodes were killed: it must still stop nodes that were started by hand.
+  const keepAlive = setInterval(() => undefined, keepAliveMs);
+  try {
+    const running = cluster
+      .start()
+      .then((guide) => progress.print(`\nTercet is running.\n\n${formatDevClusterGuide(guide)}`));
+    // Stopping the nodes makes unfinished work fail. Nobody needs that error.
+    running.catch(() => undefined);
+    await Promise.race([running, stopping]);
+    await stopping;
+    progress.print('Stopping…');
+  } finally {
+    clearInterval(keepAlive);
+    await cluster.stop();
+  }
+  progress.print('All nodes have stopped. The next start finds their data.');
+  process.exit(0);
+}
+
+function wholeNumber(flag: string, text: string, { min, max }: { min: number; max: number }): number {
+  const value = Number(text);
+  if (!/^\d+$/.test(text) || value < min || value > max) {
+    throw new OptionsError(`--${flag} must be a whole number from ${min} to ${max}, not "${text}".`);
+  }
+  return value;
+}
+
+function printIgnoredVariables(progress: CliProgressReporter): void {
+  const ignored = Object.keys(process.env).filter((name) => name.startsWith('TERCET_') && name !== corsVariable);
+  if (ignored.length > 0) progress.print(`Not used here, only by "tercet serve": ${ignored.join(', ')}.`);
+}

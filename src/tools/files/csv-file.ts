@@ -1,0 +1,432 @@
+/** Reads a CSV file for an import (import-file.ts), and infers its delimiter, header, decimal sign and column types. */
+
+import {
+  buildDocumentFromFieldPaths,
+  type FieldPathAndValue,
+  formatFieldPath,
+  valueAtFieldPath,
+} from '../../core/document/json/field-paths.ts';
+import type { JsonObject } from '../../core/document/json/json-values.ts';
+import { stringifyLosslessJson } from '../../core/document/json/lossless-json.ts';
+import { peekAsyncIterator, withLineFeeds } from './byte-streams.ts';
+import { buildCsvDocument, type CsvItemPaths, csvItemPathsOf, editsOfCsvRowWithItems } from './csv-arrays.ts';
+import {
+  type CsvColumnType,
+  createCsvVersionNumberDetector,
+  csvColumnNameOf,
+  type DecimalSeparator,
+  flattenedFieldPaths,
+  inferCsvColumnType,
+  isNumberOrExactNumber,
+  missingValueWords,
+  objectIdCell,
+  parseCsvCell,
+  unescapeCsvCell,
+  valueMatchesCsvCell,
+} from './csv-cells.ts';
+import { learnCsvColumnTypes } from './csv-edits.ts';
+import { checkCsvHeader } from './csv-header.ts';
+import { type CsvDialect, type CsvRecord, csvRecordLineCount, parseCsvRecords } from './csv-records.ts';
+import {
+  ImportExportError,
+  type ImportFileOptions,
+  type ImportRowDiagnostic,
+  importRowWarning,
+  quoteForImportMessage,
+  type RawImportRowOrDiagnostic,
+  rejectedImportRow,
+} from './rows.ts';
+
+export interface CsvLayout {
+  readonly delimiter: string;
+  readonly decimal: DecimalSeparator;
+  /** The line of the header; undefined when the options name the columns of a file without one. */
+  readonly header: number | undefined;
+  readonly columns: readonly { readonly name: string; readonly type: CsvColumnType }[];
+}
+
+const delimiters = [',', ';', '\t', '|'];
+/** Excel reads the delimiter from such a first line. */
+const delimiterLine = /^"?sep=(.)"?\n/i;
+const sumLabel = /^\s*(?:(?:grand |sub)?total|sum|합계|총계|소계):?\s*$/i;
+const sampleRowsMax = 10_000;
+const sampleLengthMax = 4_000_000;
+
+/** @param head the beginning of `text` @throws ImportExportError */
+export async function readCsvFile(
+  head: string,
+  text: AsyncIterable<string>,
+  options: ImportFileOptions,
+): Promise<{ readonly layout: CsvLayout; readonly values: AsyncGenerator<RawImportRowOrDiagnostic> }> {
+  const dialect = await dialectOf(head, options);
+  let rows = 0;
+  let length = 0;
+  const { all, first } = await peekAsyncIterator(parseCsvRecords(text, dialect), (read) => {
+    rows += 1;
+    if (read.kind === 'record') length += read.cells.join().length;
+    return rows >= sampleRowsMax || length >= sampleLengthMax;
+  });
+  const firstLine = delimiterLine.test(head) ? 2 : 1;
+  const records = first.filter(isRecord).filter(({ line }) => line >= firstLine);
+  const header = headerOf(records, options);
+  const body = records.filter((record) => isOfBody(record, header));
+  const isNamed = header === undefined || options.header !== undefined;
+  const headerNote = isNamed ? undefined : checkCsvHeader(header, body, options);
+  const names = namesOf(header, body, options);
+  const wellFormed = body.filter(({ cells }) => fits(cells, names.length, options));
+  const isText = (name: string) => name === '_id' || name === options.id || options.text?.includes(name);
+  const cells = names.map((name, at) =>
+    isText(name) ? [] : wellFormed.map((record) => record.cells[at] ?? '').filter(hasContent),
+  );
+  const unsampled = new Set(
+    names.filter((name, at) => !isText(name) && cells[at]!.every((cell) => missingValueWords.test(cell.trim()))),
+  );
+  const knownDecimal = options.decimal ?? decimalOf(cells, names, dialect.delimiter);
+  const decimal = knownDecimal ?? '.';
+  const paths = pathsOf(names);
+  // The names and cells of an export mean what they say, also where they look like those of MongoDB's tools.
+  const isExport = names.includes('_rev');
+  const itemPaths = csvItemPathsOf(isExport ? [] : names, paths);
+  const groups = names.map((name, at) => (itemPaths.has(paths[at]!) ? name.replace(/\[\d+\]/g, '[]') : name));
+  const types = typesOf(cells, groups, decimal);
+  const hasObjectIds = (name: string, at: number) =>
+    !isExport && !options.text?.includes(name) && wellFormed.some((row) => objectIdCell.test(row.cells[at] ?? ''));
+  const columns = names.map((name, at) => ({
+    name,
+    type: hasObjectIds(name, at) ? ('ObjectId' as const) : types[at]!,
+  }));
+  const layout = { delimiter: dialect.delimiter, decimal, header: header?.line, columns };
+  const above = records.filter(({ line }) => line < (header?.line ?? 0) && options.header === undefined);
+  async function* values(): AsyncGenerator<RawImportRowOrDiagnostic> {
+    if (above.length > 0)
+      yield importRowWarning(
+        above[0]!.line,
+        `The header is in line ${header?.line}. The lines above it are left out.`,
+        'header',
+      );
+    else if (headerNote !== undefined) yield headerNote;
+    const valuesOf = recordReader(layout, { itemPaths, paths, unsampled }, options, knownDecimal);
+    for await (const read of all) {
+      if (read.kind !== 'record') yield read;
+      else if (read.line >= firstLine && isOfBody(read, header)) yield* valuesOf(read);
+    }
+  }
+  return { layout, values: values() };
+}
+
+interface ColumnFindings {
+  readonly paths: readonly (readonly string[])[];
+  readonly itemPaths: CsvItemPaths;
+  /** The columns that are text only because the sample has no value for them. */
+  readonly unsampled: ReadonlySet<string>;
+}
+
+/** @param knownDecimal undefined: the sample did not tell the decimal separator, so a later number may be ambiguous */
+function recordReader(
+  layout: CsvLayout,
+  { itemPaths, paths, unsampled }: ColumnFindings,
+  options: ImportFileOptions,
+  knownDecimal: DecimalSeparator | undefined,
+) {
+  const { columns, decimal, delimiter } = layout;
+  let itemColumn = columns.find((_, at) => itemPaths.has(paths[at]!))?.name;
+  // An export has the ids, and points in its numbers. Other files must be able to correct the types of an earlier import.
+  const mayBeExport = columns.some(({ name }) => name === '_id') && options.decimal !== ',';
+  const table = { columns, paths, decimal, options, storedTypes: new Map() };
+  const learnTypesFrom = (stored: JsonObject) => learnCsvColumnTypes(table, stored);
+  const shadowed = shadowedColumnsOf(
+    columns.map(({ name }) => name),
+    paths,
+    itemPaths,
+  );
+  const revisionAt = columns.findIndex(({ name }) => name === '_rev');
+  const warned = new Set<string | RegExp>();
+  const lostZeros = columns.map(() => createCsvVersionNumberDetector(decimal));
+  return function* ({ cells, line }: CsvRecord): Generator<RawImportRowOrDiagnostic> {
+    if (!fits(cells, columns.length, options)) {
+      const text = `The row has ${cells.length} ${cells.length === 1 ? 'cell' : 'cells'}, and the table has ${columns.length} columns.`;
+      return yield rejectedImportRow(line, text, cells.length < columns.length ? 'shortRows' : undefined);
+    }
+    if (sumLabel.test(cells[0]!) && !warned.has(sumLabel)) {
+      warned.add(sumLabel);
+      yield importRowWarning(line, 'The row may be a sum of other rows. It becomes a document too.');
+    }
+    if (itemColumn !== undefined) {
+      const text = `Columns such as ${quoteForImportMessage(itemColumn)} become arrays. A backslash before the bracket keeps the name.`;
+      itemColumn = undefined;
+      yield importRowWarning(line, text, 'columns');
+    }
+    const fields: FieldPathAndValue[] = [];
+    const texts = new Map<readonly string[], string>();
+    for (const [at, { name, type }] of columns.entries()) {
+      const cell = cells[at] ?? '';
+      if (!hasContent(cell)) continue;
+      const value = parseCsvCell(cell, type, decimal);
+      if (isNumberOrExactNumber(value) && /[.,]/.test(cell)) knownDecimal ??= decimalOf([[cell]], [name], delimiter);
+      fields.push([paths[at]!, value ?? unescapeCsvCell(cell)]);
+      if (type === 'ObjectId') texts.set(paths[at]!, unescapeCsvCell(cell));
+      if (type === 'ObjectId' && name === (options.id ?? '_id') && !warned.has(name) && objectIdCell.test(cell)) {
+        warned.add(name);
+        const text = `Ids such as ${quoteForImportMessage(cell)} become their digits, so they match no stored id that has the whole text.`;
+        yield { ...importRowWarning(line, text, 'text'), suggested: name };
+      }
+      const padded = isNumberOrExactNumber(value) ? lostZeros[at]!(cell) : undefined;
+      if (padded !== undefined)
+        yield importRowWarning(
+          line,
+          `The column ${quoteForImportMessage(name)} becomes numbers, so ${quoteForImportMessage(padded)} loses the zero at its end.`,
+          'text',
+        );
+      if (unsampled.has(name) && !warned.has(name) && inferCsvColumnType([cell], decimal) !== 'text') {
+        warned.add(name);
+        const text = `The first rows have no value in the column ${quoteForImportMessage(name)}, so it is read as text, also ${quoteForImportMessage(cell)}. For another type, move this row to the top.`;
+        yield importRowWarning(line, text);
+      }
+      if (value !== undefined || warned.has(name)) continue;
+      warned.add(name);
+      yield importRowWarning(
+        line,
+        `${quoteForImportMessage(cell)} stays text, unlike other cells of the column ${quoteForImportMessage(name)}.`,
+        'text',
+      );
+    }
+    // Another run may give a column another type, because of an option or a corrected row. The row must keep its id then.
+    // So that stored ids stay valid, it also has the names of the columns, the whole `ObjectId(…)`, and line feeds.
+    const identity = () =>
+      buildDocumentFromFieldPaths(
+        fields.map(([path, one]) => {
+          if (typeof one !== 'string') return [path, one];
+          const text = withLineFeeds(texts.get(path) ?? one);
+          return [path, parseCsvCell(text, inferCsvColumnType([text], decimal), decimal)];
+        }),
+      );
+    // Releases up to 0.4.0 have stored `a.b` beside the column `a` as one name. A document that has it keeps it.
+    const placed = (path: readonly string[], stored: JsonObject) => {
+      const { nested, parents } = shadowed.get(path) ?? {};
+      const isFree = parents?.every((at) => !hasContent(cells[at] ?? '')) && !Object.hasOwn(stored, path[0]!);
+      return isFree ? nested! : path;
+    };
+    const pathsOver = (stored: JsonObject) => paths.map((path) => placed(path, stored));
+    const valueOver = (stored: JsonObject) =>
+      buildCsvDocument(
+        fields.map(([path, one]) => [placed(path, stored), one]),
+        itemPaths,
+      );
+    const exportOver = (stored: JsonObject) =>
+      buildCsvDocument([...fieldsOverStored(stored, cells, pathsOver(stored), layout, options)], itemPaths);
+    const over = mayBeExport ? exportOver : shadowed.size > 0 ? valueOver : undefined;
+    const value = valueOver({});
+    const editsTo = (stored: JsonObject, removeMissing?: boolean) =>
+      editsOfCsvRowWithItems(
+        { cells, row: value, stored },
+        { ...table, paths: pathsOver(stored), removeMissing },
+        itemPaths,
+      );
+    const revision = revisionAt < 0 ? undefined : unescapeCsvCell(cells[revisionAt] ?? '').trim();
+    yield { kind: 'value', line, value, identity, over, editsTo, learnTypesFrom, revision };
+  };
+}
+
+/** A cell that an export writes for the stored value stands for that value. So an edit changes only the edited cells. */
+function* fieldsOverStored(
+  stored: JsonObject,
+  cells: readonly string[],
+  paths: readonly (readonly string[])[],
+  { columns, decimal }: CsvLayout,
+  options: ImportFileOptions,
+): Generator<FieldPathAndValue> {
+  const filled = new Set(columns.filter((_, at) => hasContent(cells[at] ?? '')).map(({ name }) => name));
+  const parentsOfFilled = new Set(
+    [...filled].flatMap((name) => Array.from(name.matchAll(/\./g), ({ index }) => name.slice(0, index))),
+  );
+  const leaves = new Map(
+    flattenedFieldPaths(stored)
+      // A value in the column `a` leaves no place for the stored `a.b`.
+      .filter((path) => !path.some((_, at) => filled.has(formatFieldPath(path.slice(0, at)))))
+      .map((path) => [csvColumnNameOf(path, columns), path]),
+  );
+  for (const [at, { name, type }] of columns.entries()) {
+    const cell = cells[at] ?? '';
+    const leaf = leaves.get(name);
+    const before = leaf && valueAtFieldPath(stored, leaf);
+    const path = leaf ?? paths[at]!;
+    // A stored `null` makes place for the fields below it.
+    if (leaf && !filled.has(name) && parentsOfFilled.has(name)) continue;
+    if (filled.has(name) && options.text?.includes(name)) yield [path, unescapeCsvCell(cell)];
+    else if (leaf && valueMatchesCsvCell(before, cell)) yield [path, before];
+    else if (filled.has(name))
+      yield [
+        path,
+        parseCsvCell(cell, isNumberOrExactNumber(before) ? 'number' : type, decimal) ?? unescapeCsvCell(cell),
+      ];
+  }
+}
+
+/** The columns of a group are the items of one array. They get one type, like the cells of a column. */
+function typesOf(
+  cells: readonly (readonly string[])[],
+  groups: readonly string[],
+  decimal: DecimalSeparator,
+): readonly CsvColumnType[] {
+  const grouped = new Map(groups.map((group) => [group, [] as (readonly string[])[]]));
+  for (const [at, group] of groups.entries()) grouped.get(group)!.push(cells[at]!);
+  const types = new Map([...grouped].map(([group, all]) => [group, inferCsvColumnType(all.flat(), decimal)]));
+  return groups.map((group, at) => (cells[at]!.length === 0 ? 'text' : types.get(group)!));
+}
+
+/** `address.city` is a field of `address`, unless that is a column too. `No.` and `Price incl. tax` are plain names. */
+function pathsOf(names: readonly string[], all = new Set(names)): readonly (readonly string[])[] {
+  return names.map((name) => {
+    const path = /^[^.\s\\]+(?:\.[^.\s\\]+){1,32}$/.test(name)
+      ? name.split('.')
+      : [name.replace(/\\(?=\.|\[\d+\])/g, '')];
+    return path.some((_, at) => at > 0 && all.has(path.slice(0, at).join('.'))) ? [name] : path;
+  });
+}
+
+/** By their paths, the columns such as `address.city` beside `address`. They nest in the rows that leave their parents empty. */
+function shadowedColumnsOf(names: readonly string[], paths: readonly (readonly string[])[], itemPaths: CsvItemPaths) {
+  const places = new Map(names.map((name, at) => [name, at]));
+  return new Map(
+    pathsOf(names, new Set()).flatMap((nested, at) => {
+      const parents = nested.slice(1).flatMap((_, depth) => places.get(nested.slice(0, depth + 1).join('.')) ?? []);
+      return parents.length === 0 || itemPaths.has(paths[at]!) ? [] : [[paths[at]!, { nested, parents }] as const];
+    }),
+  );
+}
+
+/** The delimiter that gives the most rows one number of cells. */
+async function dialectOf(head: string, options: ImportFileOptions): Promise<CsvDialect> {
+  const named = options.delimiter ?? delimiterLine.exec(head)?.[1];
+  const tried = [];
+  for (const delimiter of named === undefined ? delimiters : [named]) {
+    const records: CsvRecord[] = [];
+    // A wrong delimiter takes each line of a quoted cell for a row, so a divided row counts once for each of its lines.
+    for await (const read of parseCsvRecords([head], { delimiter, isSpaced: false }))
+      if (isRecord(read))
+        for (let lines = read.cells.length > 1 ? csvRecordLineCount(read.cells) : 1; lines > 0; lines--)
+          records.push(read);
+    const divided = records.filter(({ cells }) => cells.length > 1);
+    const width = usualWidth(divided);
+    const even = divided.filter(({ cells }) => cells.length === width);
+    const isSpaced = /\S/.test(delimiter) && even[0]?.cells.slice(1).every((cell) => cell.startsWith(' ')) === true;
+    // A delimiter that only a few rows have is a part of their text.
+    const rows = 2 * divided.length >= records.length || (even.length > 1 && width > 2) ? even.length : 0;
+    tried.push({ delimiter, isSpaced, rows, width });
+  }
+  const [best, next] = tried.sort((one, other) => other.rows - one.rows || (one.rows && other.width - one.width));
+  if (best!.rows > 0 && best!.rows === next?.rows && best!.width === next.width)
+    throw new ImportExportError(
+      `Both ${quoteForImportMessage(best!.delimiter)} and ${quoteForImportMessage(next.delimiter)} may part the cells.`,
+      'delimiter',
+    );
+  return best!;
+}
+
+/** The first row that is as wide as the table and mostly filled. A title fills a cell or two. */
+function headerOf(records: readonly CsvRecord[], { columns, header }: ImportFileOptions): CsvRecord | undefined {
+  if (header !== undefined) {
+    const named = records.find(({ line }) => line === header);
+    if (named === undefined) throw new ImportExportError(`No row begins in line ${header}.`, 'header');
+    return named;
+  }
+  if (columns !== undefined) return undefined;
+  const divided = records.filter(({ cells }) => cells.length > 1);
+  const filled = ({ cells }: CsvRecord) => cells.filter(hasContent).length;
+  const usual = usualWidth(2 * divided.length >= records.length ? divided : records);
+  const full = Math.max(0, ...records.filter(({ cells }) => cells.length === usual).map(filled));
+  // The first column often has no name, because it numbers the rows.
+  const lacksOne = (record: CsvRecord) => filled(record) === full - 1 && (full > 3 || !hasContent(record.cells[0]!));
+  const found = records.find(
+    (record) => (record.cells.length >= full && 2 * filled(record) > full) || lacksOne(record),
+  );
+  if (found === undefined) throw new ImportExportError('No row names the columns.', 'columns');
+  const number = found.cells.find((cell) => /^-?[\d.,]*\d$/.test(cell.trim()) && !/^(?:19|20)\d\d$/.test(cell.trim()));
+  if (number !== undefined)
+    throw new ImportExportError(
+      `Line ${found.line} has the number ${quoteForImportMessage(number)}, so it may be no header.`,
+      'header',
+    );
+  return found;
+}
+
+function namesOf(
+  header: CsvRecord | undefined,
+  body: readonly CsvRecord[],
+  options: ImportFileOptions,
+): readonly string[] {
+  const exact = header?.cells.map((cell) => unescapeCsvCell(withLineFeeds(cell))) ?? [];
+  // The spaces around a name count only where they tell two columns apart.
+  const counts = new Map<string, number>();
+  for (const name of exact) counts.set(name.trim(), (counts.get(name.trim()) ?? 0) + 1);
+  const trimmed = (name: string) => (name.trim() !== '' && counts.get(name.trim())! > 1 ? name : name.trim());
+  const given = options.columns ?? exact.map(trimmed);
+  // Spreadsheets add delimiters for columns that were once used.
+  const isUsed = (name: string, at: number) => name !== '' || body.some(({ cells }) => hasContent(cells[at] ?? ''));
+  const names = given.slice(0, given.findLastIndex(isUsed) + 1).map((name, at) => name || `column${at + 1}`);
+  const seen = new Set<string>();
+  const twice = names.find((name) => seen.size === seen.add(name).size);
+  if (twice !== undefined)
+    throw new ImportExportError(`Two columns have the name ${quoteForImportMessage(twice)}.`, 'columns');
+  for (const option of ['id', 'text'] as const) {
+    const unknown = [options[option] ?? []].flat().find((name) => !seen.has(name));
+    if (unknown !== undefined)
+      throw new ImportExportError(
+        `No column has the name ${quoteForImportMessage(unknown)}: there are ${names.map(quoteForImportMessage).join(', ')}.`,
+        option,
+      );
+  }
+  return names;
+}
+
+/** `1,5` and `1.5` tell the decimal separator. `1,500` does not. Undefined: no cell depends on it. @throws ImportExportError */
+function decimalOf(
+  columns: readonly (readonly string[])[],
+  names: readonly string[],
+  delimiter: string,
+): DecimalSeparator | undefined {
+  if (delimiter === ',') return '.';
+  const separators = new Set<DecimalSeparator>();
+  let ambiguous: { readonly cell: string; readonly name: string } | undefined;
+  for (const [at, cells] of columns.entries()) {
+    const fitting = (['.', ','] as const).filter((separator) => inferCsvColumnType(cells, separator) === 'number');
+    const read = (cell: string, separator: DecimalSeparator) =>
+      stringifyLosslessJson(parseCsvCell(cell, 'number', separator) ?? null);
+    const cell = fitting.length === 0 ? undefined : cells.find((one) => read(one, '.') !== read(one, ','));
+    if (cell === undefined) continue;
+    if (fitting.length === 1) separators.add(fitting[0]!);
+    // Programs write tabs and points. Semicolons come from places that write a comma.
+    if (delimiter === ';' || cell.includes(',')) ambiguous ??= { cell, name: names[at]! };
+  }
+  if (separators.size === 1 || ambiguous === undefined) return [...separators][0];
+  throw new ImportExportError(
+    `The file does not tell which number ${quoteForImportMessage(ambiguous.cell)} in the column ${quoteForImportMessage(ambiguous.name)} is.`,
+    'decimal',
+  );
+}
+
+/** The most frequent number of cells. Of two such numbers, the earlier one. */
+function usualWidth(records: readonly CsvRecord[]): number {
+  const counts = new Map<number, number>();
+  for (const { cells } of records) counts.set(cells.length, (counts.get(cells.length) ?? 0) + 1);
+  return [...counts].sort((one, other) => other[1] - one[1])[0]?.[0] ?? 1;
+}
+
+/** Files that were joined have the header several times. */
+function isOfBody({ cells, line }: CsvRecord, header: CsvRecord | undefined): boolean {
+  if (header === undefined) return true;
+  const isRepeated = cells.length > 1 && header.cells.every((name, at) => name.trim() === cells[at]?.trim());
+  return line > header.line && !isRepeated;
+}
+
+function fits(cells: readonly string[], width: number, { shortRows }: ImportFileOptions): boolean {
+  return cells.length < width ? shortRows === true : !cells.slice(width).some(hasContent);
+}
+
+function isRecord(read: CsvRecord | ImportRowDiagnostic): read is CsvRecord {
+  return read.kind === 'record';
+}
+
+function hasContent(cell: string): boolean {
+  return cell.trim() !== '';
+}
