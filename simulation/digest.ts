@@ -1,7 +1,7 @@
 /** The digest of simulated replicas. Node's own SHA-256 is several times faster, but a browser could not load an import of it. */
 
 import type { DigestFunction } from '../src/core/document/graph/revision.ts';
-import { portableDigest128 as portableDigest } from '../src/sdk/client/sha256.ts';
+import { portableDigest128 as portableDigest } from '../src/sdk/client/ids/sha256.ts';
 
 interface Host {
   readonly process?: {

@@ -8,8 +8,8 @@ import { once } from 'node:events';
 import { request } from 'node:http';
 import type { ChangeBatch, StreamCursor } from '../../src/core/sync/change-batches.ts';
 import type { DocumentDelta } from '../../src/core/sync/document-delta.ts';
-import { ChangeNotificationStream } from '../../src/sdk/client/change-notification-stream.ts';
-import { readResponseText } from '../../src/sdk/client/response-lines.ts';
+import { ChangeNotificationStream } from '../../src/sdk/client/live/change-notification-stream.ts';
+import { readResponseText } from '../../src/sdk/client/requests/response-lines.ts';
 import { documentOf } from '../delivery/content.ts';
 import { type HostAndPort, HttpConnection, requestText } from '../http-connection.ts';
 

@@ -1,6 +1,6 @@
 /** The events of the asked node, on one connection for all tabs. */
 
-import { CrossTabNotifier } from '../../src/sdk/client/cross-tab-connection.ts';
+import { CrossTabNotifier } from '../../src/sdk/client/live/cross-tab-connection.ts';
 import { askedNode } from '../api/nodes.ts';
 
 /** The stream's end is news too, because its node may have died. */

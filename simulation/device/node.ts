@@ -24,7 +24,7 @@ import {
   removedSyncedDocument,
   type SyncedDocument,
 } from '../../src/core/sync/synced-document.ts';
-import { portableDigest128 } from '../../src/sdk/client/sha256.ts';
+import { portableDigest128 } from '../../src/sdk/client/ids/sha256.ts';
 import type { DocumentDeltaBatch } from '../../src/sdk/device/core/batch-schedule.ts';
 import { decodeUtf8, encodeUtf8 } from '../../src/sdk/device/core/edits.ts';
 import type { PulledDocumentBatch } from '../../src/sdk/device/core/pulled-batch.ts';

@@ -1,6 +1,6 @@
 /** A phone: the cores of src/sdk/device, with a simulated line and storage in place of the drivers that need a browser. */
 
-import { portableDigest128 } from '../../src/sdk/client/sha256.ts';
+import { portableDigest128 } from '../../src/sdk/client/ids/sha256.ts';
 import {
   awaitsAnswerById,
   type DeviceEntryChange,

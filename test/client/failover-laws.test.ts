@@ -3,7 +3,7 @@
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { connect, NoAnswerError, RequestError, TercetError } from '../../src/sdk/client/client.ts';
-import { decideRetry, type RetryState } from '../../src/sdk/client/failover.ts';
+import { decideRetry, type RetryState } from '../../src/sdk/client/requests/failover.ts';
 import { type Device, memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { upTo } from './scene.ts';
 

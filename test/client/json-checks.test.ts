@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { connect, connectReplicas, ExactNumber, SchemaError } from '../../src/sdk/client/client.ts';
-import { checkDocumentIsJson, checkSelectorIsJson } from '../../src/sdk/client/json-checks.ts';
+import { checkDocumentIsJson, checkSelectorIsJson } from '../../src/sdk/client/input/json-checks.ts';
 import { openDevice } from '../../src/sdk/device/device.ts';
 import { collect } from './scene.ts';
 

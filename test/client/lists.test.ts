@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest';
 import { connect } from '../../src/sdk/client/client.ts';
-import type { ListOptions } from '../../src/sdk/client/client-types.ts';
+import type { ListOptions } from '../../src/sdk/client/types/client-types.ts';
 
 interface Faults {
   /** The first answer ends behind so many rows. */

@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
-import { readResponseLines } from '../../src/sdk/client/response-lines.ts';
+import { readResponseLines } from '../../src/sdk/client/requests/response-lines.ts';
 import { openDevice } from '../../src/sdk/device/device.ts';
 import { parseRequestJson } from '../../src/server/http/input/request-json.ts';
 import { admin, collect, Scene, upTo } from './scene.ts';

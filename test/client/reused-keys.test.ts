@@ -7,7 +7,7 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { type Database, RequestError, type Written } from '../../src/sdk/client/client.ts';
-import { basicAuthorization } from '../../src/sdk/client/wire.ts';
+import { basicAuthorization } from '../../src/sdk/client/requests/wire.ts';
 import { admin, collect, type Item, Scene } from './scene.ts';
 
 let node: TercetNode;

@@ -1,7 +1,10 @@
 /** The client cannot import the node's code, so each has the form of these names. */
 
 import { expect, it } from 'vitest';
-import { parseSharedDatabaseName, sharedDatabaseCreatorHashOf } from '../../src/sdk/client/shared-database-names.ts';
+import {
+  parseSharedDatabaseName,
+  sharedDatabaseCreatorHashOf,
+} from '../../src/sdk/client/people/shared-database-names.ts';
 import { databaseCreatorNameHashOf, splitSharedDatabaseName } from '../../src/server/sharing/shared-database-names.ts';
 
 it('reads the name of a shared database as a node does', () => {

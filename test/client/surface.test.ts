@@ -57,7 +57,7 @@ it('has types that tell ids from revisions, and know the fields of a document', 
 });
 
 it.each([
-  ...['client', 'database-client', 'replicas'].map((name) => `client/${name}.ts`),
+  ...['client', 'database-client', 'quorums/replicas'].map((name) => `client/${name}.ts`),
   ...readdirSync(new URL('../../src/sdk/react', import.meta.url)).flatMap((name) =>
     /^(use-|react)/.test(name) ? `react/${name}` : [],
   ),

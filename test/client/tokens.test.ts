@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { connect, type TokenSource } from '../../src/sdk/client/client.ts';
-import { sendWithBearerToken } from '../../src/sdk/client/tokens.ts';
+import { sendWithBearerToken } from '../../src/sdk/client/requests/tokens.ts';
 import { testProvider } from '../../src/testing.ts';
 import { ask } from '../conformance/node-requests.ts';
 import { upTo } from './scene.ts';

@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { connect, type Database, type Transaction } from '../../src/sdk/client/client.ts';
-import { extractUrlCredentials } from '../../src/sdk/client/options.ts';
+import { extractUrlCredentials } from '../../src/sdk/client/input/options.ts';
 import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { FaultyLine } from './faulty-line.ts';
 import { admin, collect, type Item, Scene, upTo } from './scene.ts';

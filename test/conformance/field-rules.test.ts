@@ -5,7 +5,7 @@ import memoryAdapter from 'pouchdb-adapter-memory';
 import { describe, expect, test } from 'vitest';
 import { revisionDigestOf } from '../../src/core/document/graph/revision.ts';
 import { connect } from '../../src/sdk/client/client.ts';
-import { connectReplicas } from '../../src/sdk/client/replicas.ts';
+import { connectReplicas } from '../../src/sdk/client/quorums/replicas.ts';
 import { applyDocumentEdit } from '../../src/storage/database/writing/apply-writes.ts';
 import { isLong, sizeOfRun } from '../cases.ts';
 import { documentEdit, writtenRevisionOf } from '../support/memory-database.ts';

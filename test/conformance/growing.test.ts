@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { expect, type TestContext, test } from 'vitest';
 import type { TercetNode } from '../../src/node.ts';
-import { basicAuthorization } from '../../src/sdk/client/wire.ts';
+import { basicAuthorization } from '../../src/sdk/client/requests/wire.ts';
 import { replaceClusterNode } from '../../src/tools/admin/cluster-members.ts';
 import { createRunningNodeClient } from '../../src/tools/admin/running-node-client.ts';
 import { runBackupCommand } from '../../src/tools/cli/backup.ts';

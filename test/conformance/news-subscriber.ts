@@ -11,7 +11,7 @@ import type {
 import { type DocumentDelta, decodeDocumentDelta } from '../../src/core/sync/document-delta.ts';
 import { parseRevisionHistory, type SyncedDocument } from '../../src/core/sync/synced-document.ts';
 import { applyTextDelta } from '../../src/core/sync/text-delta.ts';
-import { readResponseLines } from '../../src/sdk/client/response-lines.ts';
+import { readResponseLines } from '../../src/sdk/client/requests/response-lines.ts';
 
 interface Address {
   fetch(path: string, init: RequestInit): Promise<Response>;

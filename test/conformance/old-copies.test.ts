@@ -11,7 +11,7 @@ import PouchDB from 'pouchdb';
 import memoryAdapter from 'pouchdb-adapter-memory';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
-import { connectReplicas } from '../../src/sdk/client/replicas.ts';
+import { connectReplicas } from '../../src/sdk/client/quorums/replicas.ts';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';
 import { runBackupCommand } from '../../src/tools/cli/backup.ts';
 import { runRestoreCommand } from '../../src/tools/cli/restore.ts';

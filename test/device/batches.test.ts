@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { openNode } from '../../src/node.ts';
-import type { Settings } from '../../src/sdk/client/client-types.ts';
+import type { Settings } from '../../src/sdk/client/types/client-types.ts';
 import {
   type DatabaseOptions,
   type DeviceStorage,

@@ -4,7 +4,7 @@
  */
 
 import { describe, expect, it } from 'vitest';
-import type { Doc, Settings } from '../../src/sdk/client/client-types.ts';
+import type { Doc, Settings } from '../../src/sdk/client/types/client-types.ts';
 import {
   type Card,
   type Cards,

@@ -8,7 +8,7 @@ import { compareCollated } from '../../src/core/query/collation.ts';
 import { compileSelectorCondition } from '../../src/core/query/conditions.ts';
 import { compileRegex } from '../../src/core/query/regex.ts';
 import { openNode } from '../../src/node.ts';
-import type { Doc, ListOptions, Query } from '../../src/sdk/client/client-types.ts';
+import type { Doc, ListOptions, Query } from '../../src/sdk/client/types/client-types.ts';
 import { type DatabaseOptions, memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { sizeOfRun } from '../cases.ts';
 import { collect, upTo } from '../client/scene.ts';

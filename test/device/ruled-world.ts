@@ -3,7 +3,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { afterAll, beforeAll, expect } from 'vitest';
 import { openNode } from '../../src/node.ts';
-import type { Settings } from '../../src/sdk/client/client-types.ts';
+import type { Settings } from '../../src/sdk/client/types/client-types.ts';
 import { type DatabaseOptions, type DeviceDatabase, memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { LoneNode } from './lone-node.ts';
 

@@ -11,7 +11,7 @@ import { promisify } from 'node:util';
 import sqlite from 'node-sqlite3-wasm';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../src/sdk/client/client.ts';
-import { basicAuthorization } from '../../src/sdk/client/wire.ts';
+import { basicAuthorization } from '../../src/sdk/client/requests/wire.ts';
 import { openDevice, sqliteStorage } from '../../src/sdk/device/device.ts';
 import { freePorts } from '../ports.ts';
 import { startS3Mock } from '../support/s3-mock.ts';

@@ -152,7 +152,7 @@ export const oneClock: Rule = {
       'setImmediate(next); socket.setTimeout(0); createServer({ headersTimeout: 0 });',
     ),
     example('src/core/runtime/time-slices.ts', 'const now = performance.now();'),
-    example('src/sdk/client/waiting.ts', 'setTimeout(wake, waitMs);'),
+    example('src/sdk/client/requests/waiting.ts', 'setTimeout(wake, waitMs);'),
     example('src/server/http/app.test.ts', 'const app = createHttpApp({ clock: systemClock });'),
   ],
   find: (file) =>

@@ -126,9 +126,12 @@ export const codesNotWords: Rule = {
   name: 'no code decides by the words of a message',
   why: `a better sentence would break it: give the refusal a subcode in src/core/errors/errors.ts, or read a stranger's words in ${homeOfWords}`,
   broken: [
-    example('src/sdk/client/client-call-executor.ts', "if (failure.reason.includes('Tercet-After')) forget();"),
     example(
-      'src/sdk/client/client-call-executor.ts',
+      'src/sdk/client/requests/client-call-executor.ts',
+      "if (failure.reason.includes('Tercet-After')) forget();",
+    ),
+    example(
+      'src/sdk/client/requests/client-call-executor.ts',
       "const isOld = (await response.clone().text()).includes('Tercet-After');",
     ),
     example('src/tools/admin/cluster-members.ts', 'const lags = /caught up/.test(reason);'),
@@ -142,7 +145,10 @@ export const codesNotWords: Rule = {
   ],
   allowed: [
     example(homeOfWords, "const lags = reason.includes('caught up');"),
-    example('src/sdk/client/client-call-executor.ts', "if (failure.subcode === 'session_not_reached') forget();"),
+    example(
+      'src/sdk/client/requests/client-call-executor.ts',
+      "if (failure.subcode === 'session_not_reached') forget();",
+    ),
     example('src/replication/log/group/raft/candidate.ts', "const isForced = role.reason === 'force';"),
     example('src/replication/log/group/raft/receive.ts', "switch (message.kind) { case 'append': append(); }"),
     example('src/server/http/input/query-parameters.ts', "const isPlain = !text.includes('%');"),

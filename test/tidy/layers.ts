@@ -567,7 +567,13 @@ export const browserFolders: readonly string[] = [
 export const packageHomes: Readonly<Record<string, string>> = { 'classic-level': 'storage/store' };
 
 /** Layers whose subfolders only sort their files by job, and may use each other. A subfolder with a row in `mayImport` is a layer. */
-const grouped: readonly string[] = ['storage/database', 'core/document', 'replication/leaderless', 'server/sync'];
+const grouped: readonly string[] = [
+  'sdk/client',
+  'storage/database',
+  'core/document',
+  'replication/leaderless',
+  'server/sync',
+];
 
 /** `src/storage/store/keys.ts` → `store`, `src/replication/log/group/raft/in-memory-log.ts` → `log/group/raft`; undefined for a file at the top of src/ or outside it. */
 export function layerOf(path: string): string | undefined {

@@ -6,7 +6,7 @@
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
 import { connect } from '../../src/sdk/client/client.ts';
-import { newSharedDatabaseName } from '../../src/sdk/client/shared-database-names.ts';
+import { newSharedDatabaseName } from '../../src/sdk/client/people/shared-database-names.ts';
 import { followTemplate } from '../../src/sdk/worker/worker.ts';
 import { runSwitchStrategyCommand } from '../../src/tools/cli/switch.ts';
 import { isLong } from '../cases.ts';

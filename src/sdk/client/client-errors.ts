@@ -1,7 +1,7 @@
 /** The errors that the client library and the browser device throw, and the checks by which their retries decide. */
 
 import type { ErrorSubcode, FailedWriteOutcome } from '../../core/errors/errors.ts';
-import type { BulkOutcome, SchemaIssue, Stored } from './client-types.ts';
+import type { BulkOutcome, SchemaIssue, Stored } from './types/client-types.ts';
 
 /** Any failure of a call, apart from an abort and from errors of the program's own functions. */
 export abstract class TercetError extends Error {

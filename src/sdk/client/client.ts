@@ -4,36 +4,36 @@
  * sync, use `tercet/device`.
  */
 
-import { changePassword, createAccount, deleteAccount, type UserAccountHttpTransport } from './accounts.ts';
-import { ClientCallBatcher } from './client-call-batcher.ts';
-import { ClientCallExecutor, type ClientLibraryRequest, executorOfClient } from './client-call-executor.ts';
 import { hasHttpStatus, RequestError, rethrowAfterWrite } from './client-errors.ts';
-import type { Call, ClientOptions, SchemaOptions, Settings } from './client-types.ts';
 import { DatabaseClient, type DatabaseClientDependencies } from './database-client.ts';
-import { databaseCreationBody } from './database-creation-body.ts';
-import { DocumentWriteQueue } from './document-write-queue.ts';
-import { JsonHttpClient } from './json-http-client.ts';
-import { watchOnDemand } from './on-demand-watcher.ts';
-import { checkCallOptions, extractUrlCredentials, refuseMisplacedOptions } from './options.ts';
-import { PreviousWrites } from './previous-writes.ts';
-import { newSharedDatabaseName } from './shared-database-names.ts';
-import { createJsonRequester, followSharedDatabases } from './shared-databases-feed.ts';
-import { catchHandlerForStatus, fetchOwnUserName, redeemInvitation } from './sharing-requests.ts';
-import type { SharedDatabase } from './sharing-types.ts';
-import type { SwitchOptions, SwitchPlan } from './switch-types.ts';
-import { waitForStrategySwitch } from './wait-for-switch.ts';
-import { isInBrowser } from './wire.ts';
+import { DocumentWriteQueue } from './documents/document-write-queue.ts';
+import { PreviousWrites } from './documents/previous-writes.ts';
+import { checkCallOptions, extractUrlCredentials, refuseMisplacedOptions } from './input/options.ts';
+import { watchOnDemand } from './live/on-demand-watcher.ts';
+import { changePassword, createAccount, deleteAccount, type UserAccountHttpTransport } from './people/accounts.ts';
+import { newSharedDatabaseName } from './people/shared-database-names.ts';
+import { createJsonRequester, followSharedDatabases } from './people/shared-databases-feed.ts';
+import { catchHandlerForStatus, fetchOwnUserName, redeemInvitation } from './people/sharing-requests.ts';
+import { ClientCallBatcher } from './requests/client-call-batcher.ts';
+import { ClientCallExecutor, type ClientLibraryRequest, executorOfClient } from './requests/client-call-executor.ts';
+import { JsonHttpClient } from './requests/json-http-client.ts';
+import { isInBrowser } from './requests/wire.ts';
+import { databaseCreationBody } from './strategies/database-creation-body.ts';
+import { waitForStrategySwitch } from './strategies/wait-for-switch.ts';
+import type { Call, ClientOptions, SchemaOptions, Settings } from './types/client-types.ts';
+import type { SharedDatabase } from './types/sharing-types.ts';
+import type { SwitchOptions, SwitchPlan } from './types/switch-types.ts';
 
 // biome-ignore lint/performance/noBarrelFile: this is an entry of the package, which must name what callers need.
 export { ExactNumber } from '../../core/document/json/exact-number.ts';
 export { ConflictError, NoAnswerError, RequestError, SchemaError, TercetError } from './client-errors.ts';
-export type * from './client-types.ts';
-export { orderBetween } from './order-keys.ts';
-export { QuorumError } from './quorum-error.ts';
-export { connectReplicas } from './replicas.ts';
-export type * from './sharing-types.ts';
-export type * from './switch-types.ts';
-export type { TokenSource } from './tokens.ts';
+export { orderBetween } from './ids/order-keys.ts';
+export { QuorumError } from './quorums/quorum-error.ts';
+export { connectReplicas } from './quorums/replicas.ts';
+export type { TokenSource } from './requests/tokens.ts';
+export type * from './types/client-types.ts';
+export type * from './types/sharing-types.ts';
+export type * from './types/switch-types.ts';
 
 export { DatabaseClient };
 

@@ -2,13 +2,6 @@
 
 import { compareRevisions, type RevisionId } from '../../core/document/graph/revision.ts';
 import { isJsonObject } from '../../core/document/json/json-values.ts';
-import { prepareAttachmentUpload, readAttachmentDownload } from './attachment-transfers.ts';
-import type { ClientCallBatcher } from './client-call-batcher.ts';
-import {
-  type ClientCallExecutor,
-  type ClientLibraryRequest,
-  requiredStrategyByClientOption,
-} from './client-call-executor.ts';
 import {
   ConflictError,
   invalidCallError,
@@ -16,6 +9,43 @@ import {
   toFailedBulkWriteOutcome,
   undefinedIfNotFound,
 } from './client-errors.ts';
+import { prepareAttachmentUpload, readAttachmentDownload } from './documents/attachment-transfers.ts';
+import { listRemoteConflicts } from './documents/conflicts.ts';
+import {
+  type DatabaseNameAndCallExecutor,
+  findRemoteDocuments,
+  listRemoteDocuments,
+} from './documents/document-lists.ts';
+import { backOffAfterConflict, type DocumentWriteQueue } from './documents/document-write-queue.ts';
+import type { PreviousWrites } from './documents/previous-writes.ts';
+import { SideReads } from './documents/removal.ts';
+import { runClientTransaction } from './documents/transaction.ts';
+import { generateAscendingId } from './ids/random-ids.ts';
+import { idAndRevisionOf } from './input/id-and-revision.ts';
+import { checkDocumentIsJson } from './input/json-checks.ts';
+import { checkCallOptions, writeCallOptionNames } from './input/options.ts';
+import { validateDocumentBySchema } from './input/schema.ts';
+import { followRemoteChanges } from './live/feeds.ts';
+import { followRemoteQuery } from './live/live-query.ts';
+import type { WatchDatabase } from './live/on-demand-watcher.ts';
+import { createJsonRequester } from './people/shared-databases-feed.ts';
+import {
+  fetchDatabaseMembers,
+  fetchOwnUserName,
+  requestAccessRightChange,
+  requestCreateInvitation,
+  requestInvitationRemoval,
+  requestTitleChange,
+} from './people/sharing-requests.ts';
+import { QuorumError } from './quorums/quorum-error.ts';
+import type { ClientCallBatcher } from './requests/client-call-batcher.ts';
+import {
+  type ClientCallExecutor,
+  type ClientLibraryRequest,
+  requiredStrategyByClientOption,
+} from './requests/client-call-executor.ts';
+import { attachmentUrlPath, documentUrlPath } from './requests/url-paths.ts';
+import { awaitWithDeadline } from './requests/waiting.ts';
 import type {
   Access,
   BulkOutcome,
@@ -39,35 +69,9 @@ import type {
   Transfer,
   WriteOptions,
   Written,
-} from './client-types.ts';
-import { listRemoteConflicts } from './conflicts.ts';
-import { type DatabaseNameAndCallExecutor, findRemoteDocuments, listRemoteDocuments } from './document-lists.ts';
-import { backOffAfterConflict, type DocumentWriteQueue } from './document-write-queue.ts';
-import { followRemoteChanges } from './feeds.ts';
-import { idAndRevisionOf } from './id-and-revision.ts';
-import { checkDocumentIsJson } from './json-checks.ts';
-import { followRemoteQuery } from './live-query.ts';
-import type { WatchDatabase } from './on-demand-watcher.ts';
-import { checkCallOptions, writeCallOptionNames } from './options.ts';
-import type { PreviousWrites } from './previous-writes.ts';
-import { QuorumError } from './quorum-error.ts';
-import { generateAscendingId } from './random-ids.ts';
-import { SideReads } from './removal.ts';
-import { validateDocumentBySchema } from './schema.ts';
-import type { DocumentTypeNarrowedByQuery, TypeCheckedQuery, WithTypeCheckedSelector } from './selector-types.ts';
-import { createJsonRequester } from './shared-databases-feed.ts';
-import {
-  fetchDatabaseMembers,
-  fetchOwnUserName,
-  requestAccessRightChange,
-  requestCreateInvitation,
-  requestInvitationRemoval,
-  requestTitleChange,
-} from './sharing-requests.ts';
-import type { InviteOptions, NewInvitation, People, Right } from './sharing-types.ts';
-import { runClientTransaction } from './transaction.ts';
-import { attachmentUrlPath, documentUrlPath } from './url-paths.ts';
-import { awaitWithDeadline } from './waiting.ts';
+} from './types/client-types.ts';
+import type { DocumentTypeNarrowedByQuery, TypeCheckedQuery, WithTypeCheckedSelector } from './types/selector-types.ts';
+import type { InviteOptions, NewInvitation, People, Right } from './types/sharing-types.ts';
 
 export interface DatabaseClientDependencies {
   /** Equal for clients that ask the same addresses in the same way. */

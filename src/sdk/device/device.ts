@@ -1,7 +1,7 @@
 /** The entry `tercet/device`: apps open a browser replica with the client's API, which works offline and syncs. */
 
-import { extractUrlCredentials, refuseMisplacedOptions } from '../client/options.ts';
-import { bytesToHex } from '../client/random-ids.ts';
+import { bytesToHex } from '../client/ids/random-ids.ts';
+import { extractUrlCredentials, refuseMisplacedOptions } from '../client/input/options.ts';
 import { encodeUtf8 } from './core/edits.ts';
 import { BrowserDevice } from './open-device.ts';
 import type { Addresses, Device, DeviceOptions } from './ports/device-types.ts';
@@ -15,10 +15,10 @@ export {
   SchemaError,
   TercetError,
 } from '../client/client-errors.ts';
-export type * from '../client/client-types.ts';
-export { orderBetween } from '../client/order-keys.ts';
-export type * from '../client/sharing-types.ts';
-export type { TokenSource } from '../client/tokens.ts';
+export { orderBetween } from '../client/ids/order-keys.ts';
+export type { TokenSource } from '../client/requests/tokens.ts';
+export type * from '../client/types/client-types.ts';
+export type * from '../client/types/sharing-types.ts';
 export type * from './ports/device-types.ts';
 export type { SqliteDatabase } from './ports/sqlite.ts';
 export { type DeviceStorage, StorageFullError, StorageLostError } from './ports/storage.ts';

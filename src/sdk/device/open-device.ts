@@ -1,12 +1,12 @@
 /** The object that an app gets from `openDevice`: it opens the browser's offline databases, and signs in and out. */
 
 import { invalidCallError } from '../client/client-errors.ts';
-import type { Call } from '../client/client-types.ts';
-import { checkSelectorIsJson } from '../client/json-checks.ts';
-import { refuseMisplacedOptions } from '../client/options.ts';
-import { randomHex } from '../client/random-ids.ts';
-import { newSharedDatabaseName, parseSharedDatabaseName } from '../client/shared-database-names.ts';
-import type { SharedDatabase } from '../client/sharing-types.ts';
+import { randomHex } from '../client/ids/random-ids.ts';
+import { checkSelectorIsJson } from '../client/input/json-checks.ts';
+import { refuseMisplacedOptions } from '../client/input/options.ts';
+import { newSharedDatabaseName, parseSharedDatabaseName } from '../client/people/shared-database-names.ts';
+import type { Call } from '../client/types/client-types.ts';
+import type { SharedDatabase } from '../client/types/sharing-types.ts';
 import { viewForOptions } from './database/database-views.ts';
 import { createDeviceDatabase } from './database/device-database.ts';
 import { failuresOfLostSaves } from './database/draft-save-journal.ts';

@@ -1,7 +1,7 @@
 /** Takes the place of device/ports/browser.ts in React Native: an app that comes and goes is like a page that is shown and hidden. */
 
 import { AppState } from 'react-native';
-import { onAbort } from '../client/waiting.ts';
+import { onAbort } from '../client/requests/waiting.ts';
 
 /** An app has no tabs, and none of a browser's storages. */
 const appGlobals = {};

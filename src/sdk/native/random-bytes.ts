@@ -3,8 +3,8 @@
  * are still unique, but no secret is made. This file also takes the place of client/secrets.ts.
  */
 
-import { bytesToHex } from '../client/random-ids.ts';
-import { sha256Hex } from '../client/sha256.ts';
+import { bytesToHex } from '../client/ids/random-ids.ts';
+import { sha256Hex } from '../client/ids/sha256.ts';
 
 interface RandomSources {
   readonly crypto?: { getRandomValues?(bytes: Uint8Array): unknown };

@@ -3,7 +3,7 @@
  * a text as it arrives, and bytes at their end. The phone's cookie store is not used: see stored-cookies.ts.
  */
 
-import { onAbort } from '../client/waiting.ts';
+import { onAbort } from '../client/requests/waiting.ts';
 import { isAnyBlob } from './byte-blob.ts';
 import { XhrResponse } from './xhr-response.ts';
 

@@ -2,7 +2,7 @@
 
 import type { Database, Doc } from '../client/client.ts';
 import { isNodeFailure } from '../client/client-errors.ts';
-import { abortableSleep, timerMsMax } from '../client/waiting.ts';
+import { abortableSleep, timerMsMax } from '../client/requests/waiting.ts';
 import type { SyncStatus } from '../device/ports/device-types.ts';
 import type { DataSource } from './data-source.ts';
 import { useResource, useScope } from './external-store.ts';

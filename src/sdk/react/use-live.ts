@@ -2,7 +2,7 @@
 
 import { useEffect, useState } from 'react';
 import type { Database, Doc, Query, SharedDatabase, TercetClient } from '../client/client.ts';
-import type { DocumentTypeNarrowedByQuery, TypeCheckedQuery } from '../client/selector-types.ts';
+import type { DocumentTypeNarrowedByQuery, TypeCheckedQuery } from '../client/types/selector-types.ts';
 import { type DataSource, scopeOf } from './data-source.ts';
 
 export interface Live<Body> {

@@ -8,7 +8,7 @@
 import type { ChangeMessageOrDeleteKeyMessage } from '@tanstack/db';
 import type { Doc } from '../client/client.ts';
 import { hasHttpStatus, invalidCallError } from '../client/client-errors.ts';
-import { abortableSleep } from '../client/waiting.ts';
+import { abortableSleep } from '../client/requests/waiting.ts';
 import { type AnyCollectionRow, type CollectionSource, keyOfCollectionRow } from './collection-source.ts';
 import { collectionRowOf, isEqualAsJson, type WrittenRow } from './row-mutations.ts';
 

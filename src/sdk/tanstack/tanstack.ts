@@ -6,8 +6,8 @@
 import type { CollectionConfig, PendingMutation } from '@tanstack/db';
 import type { Database, Doc, Id, Query, Rev, TercetClient } from '../client/client.ts';
 import { invalidCallError } from '../client/client-errors.ts';
-import type { DocumentTypeNarrowedByQuery, TypeCheckedQuery } from '../client/selector-types.ts';
-import { parseSharedDatabaseName } from '../client/shared-database-names.ts';
+import { parseSharedDatabaseName } from '../client/people/shared-database-names.ts';
+import type { DocumentTypeNarrowedByQuery, TypeCheckedQuery } from '../client/types/selector-types.ts';
 import { type AnyCollectionRow, type CollectionSource, keyOfCollectionRow } from './collection-source.ts';
 import { CollectionSync } from './collection-sync.ts';
 import { writeRowMutation } from './row-mutations.ts';

@@ -13,13 +13,13 @@ import {
   parseSinceToken,
 } from '../../core/replication/feed-position.ts';
 import type { ReplicaEndLine, TemplateLine } from '../../core/sync/template-lines.ts';
-import type { ClientCallExecutor } from '../client/client-call-executor.ts';
 import { hasHttpStatus } from '../client/client-errors.ts';
-import type { Call, Change } from '../client/client-types.ts';
-import { fetchRowsAsStream } from '../client/document-lists.ts';
-import { retryOnNodeFailure } from '../client/feeds.ts';
-import { readResponseLines } from '../client/response-lines.ts';
-import { abortableSleep, jitteredBackoffMs } from '../client/waiting.ts';
+import { fetchRowsAsStream } from '../client/documents/document-lists.ts';
+import { retryOnNodeFailure } from '../client/live/feeds.ts';
+import type { ClientCallExecutor } from '../client/requests/client-call-executor.ts';
+import { readResponseLines } from '../client/requests/response-lines.ts';
+import { abortableSleep, jitteredBackoffMs } from '../client/requests/waiting.ts';
+import type { Call, Change } from '../client/types/client-types.ts';
 
 /** The pages that are being read or handed out. They bound the worker's connections and memory. */
 const pagesMax = 8;

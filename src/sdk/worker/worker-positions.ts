@@ -7,11 +7,11 @@
  * tombstone and no change, so they wake nobody.
  */
 
-import type { ClientCallExecutor } from '../client/client-call-executor.ts';
 import { hasHttpStatus, undefinedIfNotFound } from '../client/client-errors.ts';
-import type { Call } from '../client/client-types.ts';
-import { retryOnNodeFailure } from '../client/feeds.ts';
-import { documentUrlPath } from '../client/url-paths.ts';
+import { retryOnNodeFailure } from '../client/live/feeds.ts';
+import type { ClientCallExecutor } from '../client/requests/client-call-executor.ts';
+import { documentUrlPath } from '../client/requests/url-paths.ts';
+import type { Call } from '../client/types/client-types.ts';
 
 const database = '_templates';
 /** How long an outage may delay the stop of a worker. */

@@ -6,12 +6,12 @@
  */
 
 import type { TercetClient } from '../client/client.ts';
-import { executorOfClient } from '../client/client-call-executor.ts';
 import { invalidCallError } from '../client/client-errors.ts';
-import type { Call, Change } from '../client/client-types.ts';
-import { isDesignDocumentId } from '../client/document-lists.ts';
-import { checkCallOptions } from '../client/options.ts';
-import { onAbort } from '../client/waiting.ts';
+import { isDesignDocumentId } from '../client/documents/document-lists.ts';
+import { checkCallOptions } from '../client/input/options.ts';
+import { executorOfClient } from '../client/requests/client-call-executor.ts';
+import { onAbort } from '../client/requests/waiting.ts';
+import type { Call, Change } from '../client/types/client-types.ts';
 import { TemplateReader } from './template-reader.ts';
 import { WorkerPositions } from './worker-positions.ts';
 

@@ -7,7 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { describeProxyAnswer, isHtmlPage } from '../../core/errors/proxy-answers.ts';
 import { explainTlsError } from '../../core/runtime/tls-errors.ts';
 import { RequestError } from '../../sdk/client/client-errors.ts';
-import { type HttpRequestOptions, JsonHttpClient } from '../../sdk/client/json-http-client.ts';
+import { type HttpRequestOptions, JsonHttpClient } from '../../sdk/client/requests/json-http-client.ts';
 
 const unavailableRetryMsMax = 60_000;
 const retryMs = 500;

@@ -1,7 +1,10 @@
 /** The HTTP calls with which `tercet switch` plans, starts, follows or cancels a change of replication strategy. */
 
-import type { SwitchPlan, SwitchProgress } from '../../sdk/client/switch-types.ts';
-import { type StrategySwitchStatusResponse, waitForStrategySwitch } from '../../sdk/client/wait-for-switch.ts';
+import {
+  type StrategySwitchStatusResponse,
+  waitForStrategySwitch,
+} from '../../sdk/client/strategies/wait-for-switch.ts';
+import type { SwitchPlan, SwitchProgress } from '../../sdk/client/types/switch-types.ts';
 import { NodeAdminRequestError, type RunningNodeClient, retryNodeRequestWhile } from './running-node-client.ts';
 
 /** Enough for an election, and for asking every node. */

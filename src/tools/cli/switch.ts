@@ -2,7 +2,7 @@
 
 import { OptionsError } from '../../core/config/config.ts';
 import { replicationStrategyNames } from '../../core/config/strategies.ts';
-import type { SwitchProgress } from '../../sdk/client/switch-types.ts';
+import type { SwitchProgress } from '../../sdk/client/types/switch-types.ts';
 import { createStrategySwitchClient, type StrategySwitchClient } from '../admin/strategy-switch-client.ts';
 import { databaseUrlPathFromCliArg, nodeConnectionFlags } from './input/connection-flags.ts';
 import { type CliFlagTable, formatCommandHelp, unknownCliNameError } from './input/flags.ts';

@@ -1,7 +1,7 @@
 /** Detects the format of a JSON or CSV file and streams it as documents, for `tercet import` and the admin console. */
 
 import type { DigestFunction } from '../../core/document/graph/revision.ts';
-import { portableDigest128 } from '../../sdk/client/sha256.ts';
+import { portableDigest128 } from '../../sdk/client/ids/sha256.ts';
 import { type ByteStream, createEnoughBytesPredicate, peekAsyncIterator, withLineFeeds } from './byte-streams.ts';
 import { type CsvLayout, readCsvFile } from './csv-file.ts';
 import { decodeFileText, type TextDecoderFactory } from './file-text.ts';

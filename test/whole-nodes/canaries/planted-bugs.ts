@@ -5,7 +5,7 @@ import { AuditTrail } from '../../../src/core/runtime/audit-trail.ts';
 import { StrategySwitchManager } from '../../../src/replication/cluster/switching/switch-manager.ts';
 import { ReplicationScheduler } from '../../../src/replication/replicator/scheduler.ts';
 import { ReplicationWriteFailureCollector } from '../../../src/replication/replicator/write-result-collector.ts';
-import { PreviousWrites } from '../../../src/sdk/client/previous-writes.ts';
+import { PreviousWrites } from '../../../src/sdk/client/documents/previous-writes.ts';
 import { DeviceReplicaPageIndex } from '../../../src/sdk/device/core/pages.ts';
 import { DeviceReplica } from '../../../src/sdk/device/storage/device-replica.ts';
 import { BucketConnection } from '../../../src/server/bucket/bucket-connection.ts';

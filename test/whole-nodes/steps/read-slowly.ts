@@ -1,7 +1,7 @@
 /** Somebody downloads a backup slowly, while people save large notes again and again, so that LevelDB flushes and compacts. */
 
 import type { SeededRandom } from '../../../simulation/random.ts';
-import { basicAuthorization } from '../../../src/sdk/client/wire.ts';
+import { basicAuthorization } from '../../../src/sdk/client/requests/wire.ts';
 import { editOf, readAndWrite } from '../edits.ts';
 import { admin } from '../machines/cluster.ts';
 import { BrokenPromise } from '../model/broken-promise.ts';

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import { textMergeFunctions } from '../../../core/document/text/text-merge-rule.ts';
-import { portableDigest128 as digest } from '../../client/sha256.ts';
+import { portableDigest128 as digest } from '../../client/ids/sha256.ts';
 import { type DeviceDocumentEntry, deviceEntryLiveLeaves } from './document-entry.ts';
 import { applyDraftSaveToDeviceEntry } from './draft-saves.ts';
 import { createFieldMerger } from './field-merger.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { looksLikeDerivedTombstone } from '../../../core/document/graph/tree-projection.ts';
-import { portableDigest128 } from '../../client/sha256.ts';
+import { portableDigest128 } from '../../client/ids/sha256.ts';
 import { type DeviceDocumentEntry, type DeviceWriteContext, deviceEntryLiveLeaves } from './document-entry.ts';
 import { applyDraftSaveToDeviceEntry } from './draft-saves.ts';
 import { canonicalDocumentBodyOf } from './edits.ts';

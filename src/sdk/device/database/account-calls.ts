@@ -1,6 +1,11 @@
 /** The calls of a browser device that make, change and delete an account, for open-device.ts. They are rare and need a network. */
 
-import { changePassword, createAccount, deleteAccount, type UserAccountHttpTransport } from '../../client/accounts.ts';
+import {
+  changePassword,
+  createAccount,
+  deleteAccount,
+  type UserAccountHttpTransport,
+} from '../../client/people/accounts.ts';
 import type { Device } from '../ports/device-types.ts';
 import type { DeviceComponents } from './open-device-database.ts';
 

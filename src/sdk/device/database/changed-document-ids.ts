@@ -1,8 +1,8 @@
 /** Streams the ids of changed documents in the browser replica to its live queries, changes feed and conflict list. */
 
-import type { Call } from '../../client/client-types.ts';
-import { checkCallOptions } from '../../client/options.ts';
-import { onAbort } from '../../client/waiting.ts';
+import { checkCallOptions } from '../../client/input/options.ts';
+import { onAbort } from '../../client/requests/waiting.ts';
+import type { Call } from '../../client/types/client-types.ts';
 import type { DeviceReplicaPageIndex } from '../core/pages.ts';
 import type { OpenedDeviceDatabase } from './open-device-database.ts';
 

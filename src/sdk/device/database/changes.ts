@@ -1,8 +1,8 @@
 /** Serves an app's `changes()` call from the browser's offline replica: a changes feed with local checkpoints. */
 
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
-import type { Change, ChangesOptions } from '../../client/client-types.ts';
-import { checkCallOptions, feedCallOptionNames } from '../../client/options.ts';
+import { checkCallOptions, feedCallOptionNames } from '../../client/input/options.ts';
+import type { Change, ChangesOptions } from '../../client/types/client-types.ts';
 import { deviceEntryLiveLeaves } from '../core/document-entry.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
 import { compileDeviceSelector } from './compiled-query.ts';

@@ -12,8 +12,8 @@ import {
 } from '../../../core/query/mango/normal-selector.ts';
 import { compileCachingRegex } from '../../../core/query/regex.ts';
 import { invalidCallError } from '../../client/client-errors.ts';
-import type { Query } from '../../client/client-types.ts';
-import { checkSelectorIsJson } from '../../client/json-checks.ts';
+import { checkSelectorIsJson } from '../../client/input/json-checks.ts';
+import type { Query } from '../../client/types/client-types.ts';
 import {
   compareWithDeviceSortKey,
   type DeviceQueryPlan,

@@ -5,7 +5,7 @@ import { diffDocumentFields, type FieldValueOrMissing } from '../../../core/docu
 import { conflictAncestorOf, parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
 import type { Database } from '../../client/client.ts';
 import { invalidCallError } from '../../client/client-errors.ts';
-import type { Call, Conflict } from '../../client/client-types.ts';
+import type { Call, Conflict } from '../../client/types/client-types.ts';
 import { type DeviceDocumentEntry, deviceEntryLiveLeaves, findRevisionInDeviceEntry } from '../core/document-entry.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
 import { compileDeviceSelector } from './compiled-query.ts';

@@ -7,7 +7,7 @@
  */
 
 import { hasHttpStatus } from '../../client/client-errors.ts';
-import { awaitWithDeadline } from '../../client/waiting.ts';
+import { awaitWithDeadline } from '../../client/requests/waiting.ts';
 import { transactOnSharedDatabaseList } from '../storage/shared-listing.ts';
 import type { DeviceHttpClient } from '../sync/device-http-client.ts';
 import { type DatabaseCreationOptions, isDatabaseNew, requestDatabaseCreation } from './pending-databases.ts';

@@ -6,8 +6,8 @@
  * their text, and equal ones give the same object.
  */
 
-import type { Schema } from '../../client/client-types.ts';
-import { validateDocumentBySchema } from '../../client/schema.ts';
+import { validateDocumentBySchema } from '../../client/input/schema.ts';
+import type { Schema } from '../../client/types/client-types.ts';
 import type { DatabaseOptions, DeviceDatabase } from '../ports/device-types.ts';
 
 export interface DeviceDatabaseView {

@@ -3,9 +3,9 @@
 import { parseRevision, type RevisionId } from '../../../core/document/graph/revision.ts';
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import { invalidCallError } from '../../client/client-errors.ts';
-import type { Call } from '../../client/client-types.ts';
-import { checkCallOptions } from '../../client/options.ts';
-import { abortableSleep } from '../../client/waiting.ts';
+import { checkCallOptions } from '../../client/input/options.ts';
+import { abortableSleep } from '../../client/requests/waiting.ts';
+import type { Call } from '../../client/types/client-types.ts';
 import { findDescendantLeaf, findRevisionInDeviceEntry, hasUnsentRevisions } from '../core/document-entry.ts';
 import { discardUnsentRevisions } from '../core/push-offers.ts';
 import { browserGlobals } from '../ports/browser.ts';

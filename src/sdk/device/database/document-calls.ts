@@ -2,11 +2,11 @@
 
 import type { Database } from '../../client/client.ts';
 import { ConflictError, toFailedBulkWriteOutcome } from '../../client/client-errors.ts';
-import type { ChangesOptions, New, Query, WriteOptions, Written } from '../../client/client-types.ts';
-import { DocumentWriteQueue } from '../../client/document-write-queue.ts';
-import { idAndRevisionOf } from '../../client/id-and-revision.ts';
-import { randomHex } from '../../client/random-ids.ts';
-import { attachmentUrlPath } from '../../client/url-paths.ts';
+import { DocumentWriteQueue } from '../../client/documents/document-write-queue.ts';
+import { randomHex } from '../../client/ids/random-ids.ts';
+import { idAndRevisionOf } from '../../client/input/id-and-revision.ts';
+import { attachmentUrlPath } from '../../client/requests/url-paths.ts';
+import type { ChangesOptions, New, Query, WriteOptions, Written } from '../../client/types/client-types.ts';
 import { deviceEntryLiveLeaves, findRevisionInDeviceEntry, presentRevisionOf } from '../core/document-entry.ts';
 import { parentRevisionsForEdit } from '../core/edits.ts';
 import { applyOwnEdit } from '../core/own-edits.ts';

@@ -6,9 +6,9 @@
 
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
-import type { Id } from '../../client/client-types.ts';
-import { randomHex } from '../../client/random-ids.ts';
-import { onAbort } from '../../client/waiting.ts';
+import { randomHex } from '../../client/ids/random-ids.ts';
+import { onAbort } from '../../client/requests/waiting.ts';
+import type { Id } from '../../client/types/client-types.ts';
 import { type DeviceDocumentEntry, findDescendantLeaf, presentRevisionOf } from '../core/document-entry.ts';
 import type { DraftSave, EarlierSave } from '../core/draft-saves.ts';
 import { onWindowEvents } from '../ports/browser.ts';

@@ -2,10 +2,10 @@
 
 import { isJsonObject } from '../../../core/document/json/json-values.ts';
 import { ConflictError, invalidCallError, RequestError } from '../../client/client-errors.ts';
-import type { Call } from '../../client/client-types.ts';
-import { checkDocumentIsJson } from '../../client/json-checks.ts';
-import { checkCallOptions } from '../../client/options.ts';
-import { documentUrlPath } from '../../client/url-paths.ts';
+import { checkDocumentIsJson } from '../../client/input/json-checks.ts';
+import { checkCallOptions } from '../../client/input/options.ts';
+import { documentUrlPath } from '../../client/requests/url-paths.ts';
+import type { Call } from '../../client/types/client-types.ts';
 import { canonicalDocumentBodyOf, encodeUtf8 } from '../core/edits.ts';
 
 /** As on a node that has the default limits. */

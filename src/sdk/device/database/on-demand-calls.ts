@@ -1,7 +1,7 @@
 /** The calls of a device's database whose code comes on demand. device-database.ts passes each one on by its name. */
 
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
-import { refuseMisplacedOptions } from '../../client/options.ts';
+import { refuseMisplacedOptions } from '../../client/input/options.ts';
 import { dismissRefusedEdit } from '../core/push-offers.ts';
 import { retryRefusedEdit } from '../core/retry-refused.ts';
 import type { DeviceDatabase } from '../ports/device-types.ts';

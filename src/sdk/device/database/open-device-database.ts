@@ -2,11 +2,11 @@
 
 import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
 import { invalidCallError, NoAnswerError, RequestError } from '../../client/client-errors.ts';
-import type { Doc } from '../../client/client-types.ts';
-import { SideReads } from '../../client/removal.ts';
-import { anonymousDatabaseCreatorHash, parseSharedDatabaseName } from '../../client/shared-database-names.ts';
-import { clientDatabaseUrlPath } from '../../client/url-paths.ts';
-import { onAbort } from '../../client/waiting.ts';
+import { SideReads } from '../../client/documents/removal.ts';
+import { anonymousDatabaseCreatorHash, parseSharedDatabaseName } from '../../client/people/shared-database-names.ts';
+import { clientDatabaseUrlPath } from '../../client/requests/url-paths.ts';
+import { onAbort } from '../../client/requests/waiting.ts';
+import type { Doc } from '../../client/types/client-types.ts';
 import { hasUnsentRevisions, type RefusedDocumentVersion } from '../core/document-entry.ts';
 import { unsentEditsFingerprint } from '../core/push-outbox.ts';
 import { onWindowEvents } from '../ports/browser.ts';

@@ -1,6 +1,6 @@
 /** Lets a page draw during the long work of a device's queries. All queries share a time slice, because they share the thread. */
 
-import { nextTask } from '../../client/waiting.ts';
+import { nextTask } from '../../client/requests/waiting.ts';
 import type { InterruptibleWork } from '../core/sorted-rows.ts';
 
 const sliceMs = 10;

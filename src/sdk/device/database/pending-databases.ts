@@ -5,7 +5,7 @@ import {
   anonymousDatabaseCreatorHash,
   parseSharedDatabaseName,
   sharedDatabaseCreatorHashOf,
-} from '../../client/shared-database-names.ts';
+} from '../../client/people/shared-database-names.ts';
 import { hasUnsentOrRefusedEdits } from '../core/document-entry.ts';
 import { DeviceReplica, type DeviceReplicaOptions } from '../storage/device-replica.ts';
 import { flagDatabasePendingCreation, transactOnSharedDatabaseList } from '../storage/shared-listing.ts';

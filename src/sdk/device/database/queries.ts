@@ -4,8 +4,8 @@
  */
 
 import { compareCodeUnits } from '../../../core/query/code-units.ts';
-import type { Call, Doc, Found, ListOptions, Query } from '../../client/client-types.ts';
-import { checkCallOptions, listCallOptionNames, refuseMisplacedOptions } from '../../client/options.ts';
+import { checkCallOptions, listCallOptionNames, refuseMisplacedOptions } from '../../client/input/options.ts';
+import type { Call, Doc, Found, ListOptions, Query } from '../../client/types/client-types.ts';
 import type { DeviceReplicaPageIndex } from '../core/pages.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
 import type { OpenedDeviceDatabase } from './open-device-database.ts';

@@ -9,7 +9,7 @@
  */
 
 import { valueAtFieldPath } from '../../../core/document/json/field-paths.ts';
-import type { ListOptions, Query } from '../../client/client-types.ts';
+import type { ListOptions, Query } from '../../client/types/client-types.ts';
 import type { DeviceReplicaPageIndex } from '../core/pages.ts';
 import {
   compareByDeviceSortFields,

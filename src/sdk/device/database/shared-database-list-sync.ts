@@ -14,10 +14,10 @@ import {
   anonymousDatabaseCreatorHash,
   parseSharedDatabaseName,
   sharedDatabaseCreatorHashOf,
-} from '../../client/shared-database-names.ts';
-import type { JsonRequester, SharedDatabasesResponse } from '../../client/sharing-requests.ts';
-import type { SharedDatabase } from '../../client/sharing-types.ts';
-import { abortableSleep, onAbort } from '../../client/waiting.ts';
+} from '../../client/people/shared-database-names.ts';
+import type { JsonRequester, SharedDatabasesResponse } from '../../client/people/sharing-requests.ts';
+import { abortableSleep, onAbort } from '../../client/requests/waiting.ts';
+import type { SharedDatabase } from '../../client/types/sharing-types.ts';
 import {
   clearDeviceEntryRevisions,
   type DeviceDocumentEntry,

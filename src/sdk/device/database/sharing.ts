@@ -1,8 +1,7 @@
 /** Implements an app's calls for shared databases on a browser device: `join`, `invite`, `setRight`, `leave`… */
 
-import type { Call } from '../../client/client-types.ts';
-import { checkCallOptions } from '../../client/options.ts';
-import { anonymousDatabaseCreatorHash, parseSharedDatabaseName } from '../../client/shared-database-names.ts';
+import { checkCallOptions } from '../../client/input/options.ts';
+import { anonymousDatabaseCreatorHash, parseSharedDatabaseName } from '../../client/people/shared-database-names.ts';
 import {
   catchHandlerForStatus,
   checkDatabaseTitle,
@@ -13,10 +12,11 @@ import {
   requestInvitationRemoval,
   requestTitleChange,
   requireSignedInUser,
-} from '../../client/sharing-requests.ts';
-import type { SharedDatabase } from '../../client/sharing-types.ts';
-import { clientDatabaseUrlPath } from '../../client/url-paths.ts';
-import { onAbort } from '../../client/waiting.ts';
+} from '../../client/people/sharing-requests.ts';
+import { clientDatabaseUrlPath } from '../../client/requests/url-paths.ts';
+import { onAbort } from '../../client/requests/waiting.ts';
+import type { Call } from '../../client/types/client-types.ts';
+import type { SharedDatabase } from '../../client/types/sharing-types.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
 import type { DeviceDatabase, Watched } from '../ports/device-types.ts';
 import { createPendingDatabaseOnServer } from './database-creation.ts';

@@ -3,10 +3,10 @@
 import type { AttachmentStub } from '../../../core/document/document.ts';
 import { removedSyncedDocument } from '../../../core/sync/synced-document.ts';
 import type { RequestError } from '../../client/client-errors.ts';
-import type { New, Written } from '../../client/client-types.ts';
-import { generateAscendingId } from '../../client/random-ids.ts';
-import type { RemovedSides } from '../../client/removal.ts';
-import { attachmentUrlPath } from '../../client/url-paths.ts';
+import type { RemovedSides } from '../../client/documents/removal.ts';
+import { generateAscendingId } from '../../client/ids/random-ids.ts';
+import { attachmentUrlPath } from '../../client/requests/url-paths.ts';
+import type { New, Written } from '../../client/types/client-types.ts';
 import {
   type DeviceDocumentEntry,
   deviceEntryLiveLeaves,

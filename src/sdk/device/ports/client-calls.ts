@@ -21,7 +21,7 @@ import type {
   Transfer,
   WriteOptions,
   Written,
-} from '../../client/client-types.ts';
+} from '../../client/types/client-types.ts';
 
 interface LocalRead extends ReadOptions {
   /** @deprecated A device refuses it: use `tercet/client`. */

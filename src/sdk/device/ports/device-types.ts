@@ -11,8 +11,8 @@ import type {
   Settings,
   SharedDatabase,
 } from '../../client/client.ts';
-import type { SelectorWithUntypedValues } from '../../client/selector-types.ts';
-import type { TokenSource } from '../../client/tokens.ts';
+import type { TokenSource } from '../../client/requests/tokens.ts';
+import type { SelectorWithUntypedValues } from '../../client/types/selector-types.ts';
 import type { ClientCallsOnDevice } from './client-calls.ts';
 import type { DeviceStorage } from './storage.ts';
 

@@ -1,8 +1,8 @@
 /** Stores attachment contents by hash for the browser replica (`DeviceReplica`), and evicts the oldest synced ones. */
 
 import type { AttachmentStub } from '../../../core/document/document.ts';
-import { bytesToHex } from '../../client/random-ids.ts';
-import { sha256Hex } from '../../client/sha256.ts';
+import { bytesToHex } from '../../client/ids/random-ids.ts';
+import { sha256Hex } from '../../client/ids/sha256.ts';
 import { type DeviceDocumentEntry, hasUnsentOrRefusedEdits } from '../core/document-entry.ts';
 import { type DeviceStorage, StorageFullError, StorageLostError } from '../ports/storage.ts';
 

@@ -5,8 +5,8 @@
  */
 
 import type { TextMergeFunctions } from '../../../core/document/text/text-merge-rule.ts';
-import { randomHex } from '../../client/random-ids.ts';
-import { portableDigest128 } from '../../client/sha256.ts';
+import { randomHex } from '../../client/ids/random-ids.ts';
+import { portableDigest128 } from '../../client/ids/sha256.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,

@@ -10,7 +10,7 @@
  * 4. Every step ends.
  */
 
-import { abortableSleep } from '../../client/waiting.ts';
+import { abortableSleep } from '../../client/requests/waiting.ts';
 import {
   browserGlobals,
   type IndexedDbConnection,

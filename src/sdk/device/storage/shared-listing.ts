@@ -4,7 +4,7 @@
  * the edits in a database that no node has yet.
  */
 
-import type { SharedDatabase } from '../../client/sharing-types.ts';
+import type { SharedDatabase } from '../../client/types/sharing-types.ts';
 import type { DeviceReplicaOptions } from './device-replica.ts';
 
 type Titles = Readonly<Record<string, string | undefined>> | undefined;

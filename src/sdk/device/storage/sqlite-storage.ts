@@ -8,7 +8,7 @@
  * 2. A note is stored no later than any write that was called after it.
  */
 
-import { abortableSleep } from '../../client/waiting.ts';
+import { abortableSleep } from '../../client/requests/waiting.ts';
 import type { DeviceStoragePage } from '../core/pages.ts';
 import type { SqliteDatabase, SqliteValue } from '../ports/sqlite.ts';
 import type { DeviceAttachmentBlob, DeviceStorage, SynchronousKeyValueStore } from '../ports/storage.ts';

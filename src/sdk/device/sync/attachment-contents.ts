@@ -1,7 +1,7 @@
 /** Gets attachment contents from the browser replica's cache or from a node, for reads, pushes and prefetching. */
 
 import type { AttachmentStub } from '../../../core/document/document.ts';
-import type { Transfer } from '../../client/client-types.ts';
+import type { Transfer } from '../../client/types/client-types.ts';
 import type { DeviceSyncContext } from './sync-link.ts';
 
 /** The content from the device, or else from a node. @throws RequestError 404 when the node lacks it */

@@ -1,11 +1,11 @@
 /** Fetches attachments from a node into the browser replica's cache, for attachment-contents.ts and the option `attachments`. */
 
 import type { AttachmentStub } from '../../../core/document/document.ts';
-import { readAttachmentDownload } from '../../client/attachment-transfers.ts';
 import { RequestError, undefinedIfNotFound } from '../../client/client-errors.ts';
-import type { Transfer } from '../../client/client-types.ts';
-import { attachmentUrlPath } from '../../client/url-paths.ts';
-import { onAbort } from '../../client/waiting.ts';
+import { readAttachmentDownload } from '../../client/documents/attachment-transfers.ts';
+import { attachmentUrlPath } from '../../client/requests/url-paths.ts';
+import { onAbort } from '../../client/requests/waiting.ts';
+import type { Transfer } from '../../client/types/client-types.ts';
 import { deviceEntryLiveLeaves } from '../core/document-entry.ts';
 import { attachmentCacheBytesMax, sha256OfBlob } from '../storage/attachment-store.ts';
 import { loadAttachmentContent } from './attachment-contents.ts';

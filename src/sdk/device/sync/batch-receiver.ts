@@ -5,7 +5,7 @@
 
 import type { ChangeBatch, StreamCursor } from '../../../core/sync/change-batches.ts';
 import type { SyncCheckpointLine, SyncResponseFirstLine } from '../../../core/sync/synced-document.ts';
-import { onAbort } from '../../client/waiting.ts';
+import { onAbort } from '../../client/requests/waiting.ts';
 import { BatchApplier, type ChangeFromBatches } from '../core/batch-changes.ts';
 import {
   type BatchScheduleEvent,

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import type { ChangeListener, ChangeNotificationStream } from '../../client/change-notification-stream.ts';
+import type { ChangeListener, ChangeNotificationStream } from '../../client/live/change-notification-stream.ts';
 import { crossTabStreamOf } from './cross-tab-notifications.ts';
 
 function openTab(name: string) {

@@ -1,8 +1,8 @@
 /** Lets the tabs of a browser device share one connection for change notifications. `DeviceHttpClient` loads it. */
 
 import type { StreamCursor } from '../../../core/sync/change-batches.ts';
-import type { ChangeNotificationStream } from '../../client/change-notification-stream.ts';
-import { CrossTabNotifier, type TopicNotificationSource } from '../../client/cross-tab-connection.ts';
+import type { ChangeNotificationStream } from '../../client/live/change-notification-stream.ts';
+import { CrossTabNotifier, type TopicNotificationSource } from '../../client/live/cross-tab-connection.ts';
 
 const connectionsByStream = new WeakMap<ChangeNotificationStream, Map<string, CrossTabNotifier>>();
 

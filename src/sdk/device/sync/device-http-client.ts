@@ -2,8 +2,8 @@
 
 import { describeProxyAnswer, isHtmlPage } from '../../../core/errors/proxy-answers.ts';
 import type { ChangeSubscription } from '../../../core/sync/change-batches.ts';
-import { type ChangeListener, ChangeNotificationStream } from '../../client/change-notification-stream.ts';
 import { NoAnswerError, type RequestError } from '../../client/client-errors.ts';
+import { type ChangeListener, ChangeNotificationStream } from '../../client/live/change-notification-stream.ts';
 import {
   type FailoverNodesAndSender,
   type FullResponseReader,
@@ -11,11 +11,11 @@ import {
   type ResponseStreamReader,
   readFullResponse,
   requestWithFailover,
-} from '../../client/failover.ts';
-import { readResponseText } from '../../client/response-lines.ts';
-import { sendWithBearerToken } from '../../client/tokens.ts';
-import { onAbort } from '../../client/waiting.ts';
-import { basicAuthorization, normalizeBaseUrl } from '../../client/wire.ts';
+} from '../../client/requests/failover.ts';
+import { readResponseText } from '../../client/requests/response-lines.ts';
+import { sendWithBearerToken } from '../../client/requests/tokens.ts';
+import { onAbort } from '../../client/requests/waiting.ts';
+import { basicAuthorization, normalizeBaseUrl } from '../../client/requests/wire.ts';
 import type { Addresses, DeviceOptions } from '../ports/device-types.ts';
 import { ConcurrencyLimiter } from './concurrency-limiter.ts';
 

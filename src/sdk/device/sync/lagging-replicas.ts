@@ -11,7 +11,7 @@
 
 import type { StreamCursor } from '../../../core/sync/change-batches.ts';
 import type { SyncResponseFirstLine } from '../../../core/sync/synced-document.ts';
-import { abortableSleep, onAbort } from '../../client/waiting.ts';
+import { abortableSleep, onAbort } from '../../client/requests/waiting.ts';
 import type { DeviceSyncContext } from './sync-link.ts';
 
 /** Together about 200 seconds. A connection lasts 300. */

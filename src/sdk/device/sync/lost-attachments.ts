@@ -6,9 +6,9 @@
  */
 
 import type { AttachmentStub } from '../../../core/document/document.ts';
-import { readAttachmentDownload } from '../../client/attachment-transfers.ts';
 import { undefinedIfNotFound } from '../../client/client-errors.ts';
-import { attachmentUrlPath } from '../../client/url-paths.ts';
+import { readAttachmentDownload } from '../../client/documents/attachment-transfers.ts';
+import { attachmentUrlPath } from '../../client/requests/url-paths.ts';
 import type { DeviceDocumentEntry, DeviceEntryChange } from '../core/document-entry.ts';
 import { applyPushRefusal, type DocumentPushOffer, type PushRefusal } from '../core/push-offers.ts';
 import { retryRefusedEdit } from '../core/retry-refused.ts';

@@ -1,7 +1,7 @@
 /** Creates the database of a browser replica that was opened with `create`, when a pull (pulling.ts) finds none. */
 
 import { hasHttpStatus } from '../../client/client-errors.ts';
-import { databaseCreationBody } from '../../client/database-creation-body.ts';
+import { databaseCreationBody } from '../../client/strategies/database-creation-body.ts';
 import type { DeviceSyncContext } from './sync-link.ts';
 
 export async function createMissingDatabase(link: DeviceSyncContext, notFound: unknown): Promise<void> {

@@ -2,7 +2,7 @@
 
 import type { SyncCheckpointLine, SyncedDocument, SyncResponseFirstLine } from '../../../core/sync/synced-document.ts';
 import { hasHttpStatus } from '../../client/client-errors.ts';
-import { readResponseLines } from '../../client/response-lines.ts';
+import { readResponseLines } from '../../client/requests/response-lines.ts';
 import { awaitsAnswerById } from '../core/document-entry.ts';
 import type { DeviceSyncMetadata } from '../core/pages.ts';
 import { fieldRulesFromPull, replicaChangeFromPull } from '../core/pulled-batch.ts';

@@ -2,9 +2,9 @@
 
 import type { StreamCursor } from '../../../core/sync/change-batches.ts';
 import type { SyncCheckpointLine } from '../../../core/sync/synced-document.ts';
-import type { ChangeListener } from '../../client/change-notification-stream.ts';
 import { hasHttpStatus, NoAnswerError, RequestError } from '../../client/client-errors.ts';
-import { onAbort } from '../../client/waiting.ts';
+import type { ChangeListener } from '../../client/live/change-notification-stream.ts';
+import { onAbort } from '../../client/requests/waiting.ts';
 import { awaitsAnswerById, hasUnsentRevisions } from '../core/document-entry.ts';
 import {
   initialSyncSchedule,

@@ -7,7 +7,7 @@
  * claims the role when it opens, and when the holder leaves or does not answer. Of two claims, the older one stays.
  */
 
-import { onAbort } from '../../client/waiting.ts';
+import { onAbort } from '../../client/requests/waiting.ts';
 import { browserGlobals, onWindowEvents } from '../ports/browser.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
 import type { SyncLoopStatus } from './sync-loop.ts';

@@ -18,7 +18,7 @@ import {
   textFieldAtYjsSnapshot,
 } from '../../../core/document/text/text-versions.ts';
 import { writeAsDeterministicYjsClient } from '../../../core/document/text/yjs-snapshots.ts';
-import { portableDigest128 } from '../../client/sha256.ts';
+import { portableDigest128 } from '../../client/ids/sha256.ts';
 
 const typingSpanMs = 60_000;
 /** A longer deletion begins a typing span, so that the history has the deleted words even when they were just typed. */

@@ -8,8 +8,8 @@ import {
   yjsDocToBodyFields,
 } from '../../../core/document/text/shared-text.ts';
 import { addTextHistoryVersion } from '../../../core/document/text/text-versions.ts';
-import type { Conflict } from '../../client/client-types.ts';
-import { portableDigest128 as digest } from '../../client/sha256.ts';
+import { portableDigest128 as digest } from '../../client/ids/sha256.ts';
+import type { Conflict } from '../../client/types/client-types.ts';
 import { mergeTexts, SharedText, type TextMembers } from './text.ts';
 
 function open(name: string, value?: TextMembers) {

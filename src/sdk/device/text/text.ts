@@ -61,8 +61,8 @@ import {
 } from '../../../core/document/text/text-versions.ts';
 import { unionYjsSnapshots } from '../../../core/document/text/yjs-snapshots.ts';
 import { badRequestError } from '../../../core/errors/errors.ts';
-import type { Conflict } from '../../client/client-types.ts';
-import { portableDigest128 } from '../../client/sha256.ts';
+import { portableDigest128 } from '../../client/ids/sha256.ts';
+import type { Conflict } from '../../client/types/client-types.ts';
 import { TextAuthorshipRecorder, TextRestoreTransactionOrigin } from './authorship-recorder.ts';
 
 export type { Change, Version };

@@ -5,7 +5,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { forEachConcurrently } from '../../../core/runtime/bounded-concurrency.ts';
-import { documentUrlPath } from '../../../sdk/client/url-paths.ts';
+import { documentUrlPath } from '../../../sdk/client/requests/url-paths.ts';
 import { restoreReplacementsDocumentId } from '../../../server/sharing/restore-replacements.ts';
 import { templatesDatabaseName } from '../../../storage/database/databases.ts';
 import type { SecurityObject } from '../../../storage/database/model.ts';

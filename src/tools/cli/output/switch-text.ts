@@ -1,7 +1,7 @@
 /** Formats the progress and the dry run of the CLI command `tercet switch`, which changes a replication strategy. */
 
 import { formatDiskSize } from '../../../core/errors/format-size.ts';
-import type { SwitchPlan, SwitchProgress } from '../../../sdk/client/switch-types.ts';
+import type { SwitchPlan, SwitchProgress } from '../../../sdk/client/types/switch-types.ts';
 import { formatCount } from '../../reporting/counts.ts';
 import { formatTextTable } from '../../reporting/text-table.ts';
 

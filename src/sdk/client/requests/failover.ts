@@ -1,0 +1,170 @@
+/**
+ * Retries and failover for the HTTP requests of the client library and the browser device. `decideRetry` decides what
+ * follows a failure, and `requestWithFailover` does it. The client pauses and tries again until its deadline. The
+ * device asks each node once, because its sync has pauses of its own.
+ *
+ * 1. A write that may have arrived is sent again only if a repeat counts once.
+ * 2. After such a write no error says `did_not_happen`.
+ */
+
+import { describeProxyAnswer, isHtmlPage } from '../../../core/errors/proxy-answers.ts';
+import {
+  isDefinitelyNotWritten,
+  isNodeFailure,
+  isNotFoundFromProxy,
+  isPermanentRequestError,
+  NoAnswerError,
+  RequestError,
+} from '../client-errors.ts';
+import type { Call } from '../types/client-types.ts';
+import { abortableSleep, awaitWithDeadline, jitteredBackoffMs } from './waiting.ts';
+import { errorFromResponse } from './wire.ts';
+
+export interface FailoverRequest extends Pick<Call, 'signal'> {
+  /** How a write bears a repeat: through its key, by its nature, or not at all. Undefined for reads. */
+  readonly write?: 'keyed' | 'idempotent' | 'once' | undefined;
+  /** Whether an attempt that failed may have been written. The call sets it, and another call may go on from it. */
+  mayHaveArrived?: boolean | undefined;
+  /** Whether an answer of any status is read. */
+  readonly readsRefusals?: boolean;
+}
+
+interface RetryBudget {
+  /** The time that is left for pauses. Undefined for a caller that makes none. */
+  readonly leftMs?: number;
+  /** Whether the nodes recognise a repeated write by its key. */
+  readonly knowsKeys?: boolean | undefined;
+}
+
+export interface RetryState extends FailoverRequest, RetryBudget {
+  /** The failures since the last progress, divided by the number of nodes. */
+  readonly rounds: number;
+  /** Whether the failure came in the middle of a good answer. */
+  readonly hasBegun: boolean;
+  /** 0 if the node has named no time. */
+  readonly retryAfterMs: number;
+  readonly pauseMs: number;
+}
+
+/** `next_node` asks the next node at once, and `retry` asks it after the pause. */
+export function decideRetry(failure: unknown, retryState: RetryState): 'next_node' | 'retry' | 'give_up' {
+  const { hasBegun, knowsKeys, leftMs, mayHaveArrived, pauseMs, retryAfterMs, rounds, write } = retryState;
+  const mayPause = leftMs !== undefined;
+  if (mayHaveArrived && write !== 'idempotent' && !(write === 'keyed' && knowsKeys)) return 'give_up';
+  if (isNotFoundFromProxy(failure)) return rounds < 1 ? 'next_node' : 'give_up';
+  // The client throws a 500 at once. A device has nobody to tell, and another node may do better.
+  if (isPermanentRequestError(failure) && (mayPause || !isNodeFailure(failure))) return 'give_up';
+  const hasTime = mayPause && pauseMs < leftMs;
+  if (rounds < 1 && !hasBegun && !(hasTime && retryAfterMs)) return 'next_node';
+  return hasTime ? 'retry' : 'give_up';
+}
+
+export interface FailoverNodesAndSender<Node> {
+  /** The first one is asked. A node that fails moves to the end. */
+  readonly nodes: Node[];
+  send(node: Node, signal: AbortSignal): Promise<Response>;
+  /** The longest wait for the next sign of life. At 0 no request is sent. */
+  timeoutMs(isAnswering: boolean): number;
+  onFault(error: unknown, node: Node): void;
+  /** The caller has taken an item. */
+  onProgress?(): void;
+  retryBudget?(failure: unknown, rounds: number): Promise<RetryBudget>;
+}
+
+/** Turns the body of an answer into items. A SyntaxError means that the body was cut short. */
+export type ResponseStreamReader<Item> = (chunks: AsyncIterable<Uint8Array>, response: Response) => AsyncIterable<Item>;
+export type FullResponseReader<Result> = (...answer: Parameters<ResponseStreamReader<Result>>) => Promise<Result>;
+
+/** The items of an answer as they arrive. After a fault `read` gets the answer to a new request. @throws TercetError */
+export async function* requestWithFailover<Node, Item>(
+  request: FailoverRequest,
+  route: FailoverNodesAndSender<Node>,
+  read: ResponseStreamReader<Item>,
+): AsyncGenerator<Item> {
+  const { signal } = request;
+  const { nodes } = route;
+  let failure: unknown;
+  for (let failures = 0; !signal?.aborted && route.timeoutMs(false) > 0; ) {
+    const node = nodes[0]!;
+    const attempt = new AbortController();
+    let isBroken = false;
+    let response: Response | undefined;
+    const withTimeout = <Result>(step: Promise<Result>) =>
+      awaitWithDeadline(step, { signal, deadlineMs: route.timeoutMs(response !== undefined) }).catch((error) => {
+        isBroken = true;
+        throw error;
+      });
+    try {
+      response = await withTimeout(route.send(node, attempt.signal));
+      if (!response.ok && !request.readsRefusals) throw await withTimeout(errorFromResponse(response));
+      for await (const item of read(chunksOf(response, withTimeout), response)) {
+        yield item;
+        route.onProgress?.();
+        failures = 0;
+      }
+      return;
+    } catch (error) {
+      attempt.abort();
+      signal?.throwIfAborted();
+      if (!isBroken && !(error instanceof RequestError || error instanceof SyntaxError)) throw error;
+      request.mayHaveArrived ||= request.write !== undefined && !isDefinitelyNotWritten(error);
+      // Silence does not replace an earlier failure, which says more.
+      if (!(error instanceof NoAnswerError)) failure = error;
+      // An attachment may be a page too, so only a failed read shows that a hotspot or a site's server has answered.
+      if (error instanceof SyntaxError && response && isHtmlPage(response))
+        failure = new TypeError(describeProxyAnswer(response));
+      if (!isPermanentRequestError(error) || isNodeFailure(error) || isNotFoundFromProxy(error)) {
+        moveFailedNodeToEndOfList(nodes, node);
+        route.onFault(error, node);
+      }
+    }
+    const rounds = ++failures / nodes.length;
+    const retryAfterMs = Number(response?.headers.get('retry-after')) * 1_000 || 0;
+    const pauseMs = retryAfterMs || jitteredBackoffMs(rounds - 1);
+    const retryBudget = await route.retryBudget?.(failure, rounds);
+    const hasBegun = response?.ok === true;
+    const decision = decideRetry(failure, { ...request, ...retryBudget, hasBegun, pauseMs, retryAfterMs, rounds });
+    if (decision === 'give_up') break;
+    if (decision === 'retry') await abortableSleep(pauseMs, signal);
+  }
+  signal?.throwIfAborted();
+  if (!(failure instanceof RequestError))
+    throw new NoAnswerError(failure, request.mayHaveArrived ? 'unknown' : 'did_not_happen');
+  const { error, reason, status, subcode } = failure;
+  throw request.mayHaveArrived ? new RequestError(status, error, reason, 'unknown', subcode) : failure;
+}
+
+/** Calls that fail together move the list on only once. */
+export function moveFailedNodeToEndOfList<Node>(nodes: Node[], node: Node): void {
+  if (nodes[0] === node) nodes.push(nodes.shift()!);
+}
+
+export async function readFullResponse<Result>(
+  items: (read: ResponseStreamReader<Result>) => AsyncIterable<Result>,
+  read: FullResponseReader<Result>,
+): Promise<Result> {
+  let result: Result;
+  for await (const only of items(async function* (chunks, response) {
+    yield await read(chunks, response);
+  }))
+    result = only;
+  return result!;
+}
+
+async function* chunksOf(
+  { body }: Response,
+  withTimeout: <Result>(step: Promise<Result>) => Promise<Result>,
+): AsyncIterable<Uint8Array> {
+  if (body === null) return;
+  const reader = body.getReader();
+  try {
+    for (;;) {
+      const { done, value } = await withTimeout(reader.read());
+      if (done) return;
+      yield value;
+    }
+  } finally {
+    // Frees the connection when the caller stops early. Cancelling a broken connection fails, which does no harm.
+    reader.cancel().catch(() => undefined);
+  }
+}
