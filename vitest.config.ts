@@ -1,15 +1,15 @@
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
-import { closingLine } from './test/closing-line.ts';
-import { fileTimes } from './test/file-times.ts';
-import { type Job, jobOf, jobs, jobsWithOnlyNodeAndGit, withLongVariants } from './test/jobs.ts';
-import { LongestFirst } from './test/longest-first.ts';
-import { testFiles } from './test/source-files.ts';
+import { closingLine } from './test/runner/closing-line.ts';
+import { fileTimes } from './test/runner/file-times.ts';
+import { type Job, jobOf, jobs, jobsWithOnlyNodeAndGit, withLongVariants } from './test/runner/jobs.ts';
+import { LongestFirst } from './test/runner/longest-first.ts';
+import { testFiles } from './test/runner/source-files.ts';
 
 const root = fileURLToPath(new URL('.', import.meta.url))
   .replaceAll('\\', '/')
   .replace(/[^\w/]/g, '\\$&');
-/** The modules that Node loads by itself; see test/native-modules.ts. */
+/** The modules that Node loads by itself; see test/runner/native-modules.ts. */
 const nativeModules = new RegExp(`^${root}(src|simulation)/(?!.*\\.test\\.ts$).*\\.ts$`);
 
 export default defineConfig(({ mode }) => {
@@ -28,14 +28,14 @@ export default defineConfig(({ mode }) => {
       // Tests change their paths so often that V8's optimizer takes a quarter of the processor time, much of it for inlining.
       execArgv: isLong ? [] : ['--no-turbo-inlining'],
       setupFiles: [
-        'test/watchdog.ts',
-        'test/native-modules.ts',
-        'test/compiled-threads.ts',
-        'test/seeded-cases.ts',
-        'test/processor-time.ts',
-        'test/async-contexts.ts',
-        'test/whole-nodes-timeout.ts',
-        ...(jobsWithOnlyNodeAndGit.includes(job) ? ['test/clean-worker.ts'] : []),
+        'test/runner/watchdog.ts',
+        'test/runner/native-modules.ts',
+        'test/runner/compiled-threads.ts',
+        'test/runner/seeded-cases.ts',
+        'test/runner/processor-time.ts',
+        'test/runner/async-contexts.ts',
+        'test/runner/whole-nodes-timeout.ts',
+        ...(jobsWithOnlyNodeAndGit.includes(job) ? ['test/runner/clean-worker.ts'] : []),
       ],
       server: { deps: { external: [nativeModules] } },
       restoreMocks: true,

@@ -7,8 +7,8 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { createAuthority, type IssuedFiles } from '../test/certificates.ts';
 import { fetchTrusting } from '../test/end-to-end/harness.ts';
+import { createAuthority, type IssuedFiles } from '../test/network/certificates.ts';
 import { openNode, type TercetNode } from './node.ts';
 
 let directory: string;

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { freePorts } from '../test/ports.ts';
+import { freePorts } from '../test/network/ports.ts';
 import { formatLogLineForTerminal } from './core/runtime/pino-logger.ts';
 import { DataDirectoryError, OptionsError, openNode } from './node.ts';
 

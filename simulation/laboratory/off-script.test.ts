@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { isLong, sizeOfRun } from '../../test/cases.ts';
+import { isLong, sizeOfRun } from '../../test/runner/cases.ts';
 import {
   clientResponsesOf,
   eventsOfKind,

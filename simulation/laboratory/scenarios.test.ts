@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { isLong } from '../../test/cases.ts';
+import { isLong } from '../../test/runner/cases.ts';
 import {
   clientResponsesOf,
   eventsOfKind,

@@ -3,8 +3,8 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type axe from 'axe-core';
 import type { Page } from 'playwright-core';
-import { isLong } from '../cases.ts';
 import { root } from '../end-to-end/build.ts';
+import { isLong } from '../runner/cases.ts';
 import { desktop, phone } from './stage.ts';
 
 const axePath = createRequire(import.meta.url).resolve('axe-core/axe.min.js');

@@ -19,7 +19,7 @@ import { daysBetween } from '../../examples/calendar/events/schedules.ts';
 import { segmentsOf } from '../../examples/calendar/events/segments.ts';
 import { type Changes, change, remove, type Scope, scopesOf } from '../../examples/calendar/events/series.ts';
 import { addDays, addMinutes, dayOf, movedTo } from '../../examples/calendar/events/times.ts';
-import { sizeOfRun } from '../cases.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 import { MergingTestReplica } from '../support/merging-replicas.ts';
 
 const start = '2026-12-08';

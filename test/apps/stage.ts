@@ -9,7 +9,7 @@ import { serveExampleApps } from '../../src/tools/dev/example-apps.ts';
 import { root } from '../end-to-end/build.ts';
 import { launchChromium, launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { makeExamples } from '../end-to-end/sample.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 
 export const phone = { width: 390, height: 780 };
 export const desktop = { width: 1200, height: 760 };

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { BrowserContext, Page } from 'playwright-core';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { casesOfRun } from '../cases.ts';
 import { killChromium, launchProfile } from '../end-to-end/chromium.ts';
+import { casesOfRun } from '../runner/cases.ts';
 import { openStage, setOffline, signIn } from './stage.ts';
 import { editorOf, onScreen, press, typeAt } from './typing.ts';
 

@@ -5,12 +5,12 @@ import { expect, it, onTestFinished } from 'vitest';
 import { openNode } from '../../src/node.ts';
 import { connect } from '../../src/sdk/client/client.ts';
 import { testProvider } from '../../src/testing.ts';
-import { sizeOfRun } from '../cases.ts';
 import { serve } from '../client/faulty-line.ts';
 import { pageBundle } from '../client/page-bundle.ts';
 import { upTo } from '../client/scene.ts';
 import { ask } from '../conformance/node-requests.ts';
 import { launchHeadlessShell } from '../end-to-end/chromium.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 
 /** A feed also looks by itself every 12 seconds. Timers of over five seconds never fire here, so only news wakes it. */
 const program = `

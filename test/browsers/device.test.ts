@@ -1,11 +1,11 @@
 /** A device in each engine, with its data on the disk, under the faults of a phone. */
 
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { isLong, sizeOfRun } from '../cases.ts';
 import { collect, Scene, upTo } from '../client/scene.ts';
 import { patch } from '../device/world.ts';
 import type { Tab } from '../engines/engine.ts';
 import { type EngineName, engines, TestBrowser } from '../engines/engines.ts';
+import { isLong, sizeOfRun } from '../runner/cases.ts';
 import { BrowserWorld, focus, noise, pageOf, sentence, shown, signIn } from './browser-world.ts';
 
 const world = new BrowserWorld();

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { createProxyServer } from '../proxy-server.ts';
+import { createProxyServer } from '../network/proxy-server.ts';
 
 /** The first four stop the request, the next two the answer, and the others its second half. */
 export type Fault = 'refuse' | 'busy' | 'swallow' | 'sever' | 'lose' | 'silence' | 'cut' | 'stall' | 'shorten';

@@ -9,8 +9,8 @@ import { BatchInbox } from '../../src/sdk/client/live/batch-inbox.ts';
 import { rowsAfterPage } from '../../src/sdk/client/live/live-query-rows.ts';
 import { readResponseLines } from '../../src/sdk/client/requests/response-lines.ts';
 import { CommitNotifyingStore } from '../../src/storage/store/commit-notifying-store.ts';
-import { sizeOfRun } from '../cases.ts';
 import { ask } from '../conformance/node-requests.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 import { collect } from './scene.ts';
 
 interface Card {

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { ConflictError, connect, QuorumError, RequestError, TercetError } from '../../src/sdk/client/client.ts';
 import { openTestCluster } from '../../src/testing.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { collect, upTo } from './scene.ts';
 
 let node: TercetNode;

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, it } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import type { Address } from '../../src/sdk/client/client.ts';
 import { openTestCluster } from '../../src/testing.ts';
-import { casesOfRun } from '../cases.ts';
+import { casesOfRun } from '../runner/cases.ts';
 import { cases } from './cases.ts';
 import { FaultyLine, serve } from './faulty-line.ts';
 import { admin, Scene } from './scene.ts';

@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { onTestFinished, vi } from 'vitest';
 import type { TercetNode } from '../../src/node.ts';
 import type { runRestoreCommand } from '../../src/tools/cli/restore.ts';
-import { createProxyServer } from '../proxy-server.ts';
+import { createProxyServer } from '../network/proxy-server.ts';
 
 /**
  * A way to a node, on which `pass` gets each answer and passes it on. It may throw to break the connection.

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, type TestContext, test } from 'vitest';
 import { type OpenOptions, openNode, type S3Options, type TercetNode } from '../../src/node.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { type S3Mock, type S3MockFault, startS3Mock } from '../support/s3-mock.ts';
 import { create, openNodes, until } from './linked-nodes.ts';
 import { ask } from './node-requests.ts';

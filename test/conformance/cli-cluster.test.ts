@@ -11,7 +11,7 @@ import { clusterStatusToJson } from '../../src/server/http/endpoints/cluster.ts'
 import { ClusterEventLog } from '../../src/server/overview/cluster-event-log.ts';
 import { ClusterOverviewCollector } from '../../src/server/overview/overview-collector.ts';
 import { builtMain } from '../end-to-end/build.ts';
-import { closedUrl } from '../ports.ts';
+import { closedUrl } from '../network/ports.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
 import type { TestAppOptions } from './http-app.ts';
 

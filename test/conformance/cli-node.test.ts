@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { runClusterMembershipCommand } from '../../src/tools/cli/node.ts';
 import { serve } from '../client/faulty-line.ts';
-import { closedUrl } from '../ports.ts';
+import { closedUrl } from '../network/ports.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
 
 const admins = { root: 'secret' };

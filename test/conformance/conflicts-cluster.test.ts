@@ -3,7 +3,7 @@
 import PouchDB from 'pouchdb';
 import memoryAdapter from 'pouchdb-adapter-memory';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { call, contentOf, eventually, ok, openWorld } from './replication-world.ts';
 
 PouchDB.plugin(memoryAdapter);

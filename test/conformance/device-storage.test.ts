@@ -3,7 +3,7 @@
 import sqlite, { type Database } from 'node-sqlite3-wasm';
 import { describe, it, onTestFinished } from 'vitest';
 import { memoryStorage, type SqliteDatabase, sqliteStorage } from '../../src/sdk/device/device.ts';
-import { sizeOfRun } from '../cases.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 import { checkDeviceStorageLaws } from './device-storage-conformance.ts';
 
 /** The drivers of phones cannot run here. These objects have their calls, over a real SQLite. */

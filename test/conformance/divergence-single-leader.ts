@@ -2,7 +2,7 @@
 
 import { expect, vi } from 'vitest';
 import type { NodeOptions, TercetNode } from '../../src/node.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 
 interface Answer {
   readonly status: number;

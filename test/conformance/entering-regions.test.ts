@@ -2,7 +2,7 @@
 
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { TercetNode } from '../../src/node.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { call, contentOf, eventually, fillWithEverything, ok, openWorld, type World } from './replication-world.ts';
 
 interface Member {

@@ -7,8 +7,8 @@ import { afterEach, expect, it, vi } from 'vitest';
 import { applyUpdate, encodeStateAsUpdate } from 'yjs';
 import { SeededRandom } from '../../simulation/random.ts';
 import { systemClock } from '../../src/core/runtime/system-clock.ts';
-import { sizeOfRun } from '../cases.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 import { closeAll, open, openLiveDocuments, openTwo, type World } from './live-world.ts';
 
 afterEach(closeAll);

@@ -11,8 +11,8 @@ import type { Clock } from '../../src/core/runtime/ports.ts';
 import { systemClock } from '../../src/core/runtime/system-clock.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { nodePlatformOf, withNodePlatform } from '../../src/server/wiring/host-machine.ts';
-import { type FaultyProxy, type ProxiedRequest, startFaultyProxy } from '../faulty-proxy.ts';
-import { waitUntil } from '../waiting.ts';
+import { type FaultyProxy, type ProxiedRequest, startFaultyProxy } from '../network/faulty-proxy.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { startProxy } from './remote-double.ts';
 import { call, contentOf, fillWithEverything, ok } from './replication-world.ts';
 

@@ -7,7 +7,7 @@ import { revisionDigestOf } from '../../src/core/document/graph/revision.ts';
 import { connect } from '../../src/sdk/client/client.ts';
 import { connectReplicas } from '../../src/sdk/client/quorums/replicas.ts';
 import { applyDocumentEdit } from '../../src/storage/database/writing/apply-writes.ts';
-import { isLong, sizeOfRun } from '../cases.ts';
+import { isLong, sizeOfRun } from '../runner/cases.ts';
 import { documentEdit, writtenRevisionOf } from '../support/memory-database.ts';
 import type { Host } from '../whole-nodes/machines/host.ts';
 import { credentialsOf } from '../whole-nodes/world.ts';

@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { call, eventually, ok, openWorld } from './replication-world.ts';
 
 const world = openWorld();

@@ -10,7 +10,7 @@ import { createRunningNodeClient } from '../../src/tools/admin/running-node-clie
 import { runBackupCommand } from '../../src/tools/cli/backup.ts';
 import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
 import { createCliProgressReporter } from '../../src/tools/reporting/progress.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { call, eventually, ok, openWorld } from './replication-world.ts';
 
 /** A single node with `carts`, and the means to start others. */

@@ -8,8 +8,8 @@ import {
   decodeStoredYjsState,
   yjsDocToBodyFields,
 } from '../../src/core/document/text/shared-text.ts';
-import { sizeOfRun } from '../cases.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 import { closeAll, open, openLiveDocuments, openTwo, type World } from './live-world.ts';
 
 afterEach(closeAll);

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { WriteTrace, WriteTraceEvent } from '../../src/core/traces/trace.ts';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';
 import { ask } from '../end-to-end/single-leader-cluster.ts';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 
 const admins = { anna: 'secret' };
 const asAdmin = { authorization: `Basic ${btoa('anna:secret')}` };

@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import { type TestContext, vi } from 'vitest';
 import { type OpenOptions, openNode, type TercetNode } from '../../src/node.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { ask } from './node-requests.ts';
 
 export const timeout = 60_000;

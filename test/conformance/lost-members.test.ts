@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { packageVersion } from '../../src/core/runtime/version.ts';
 import { runClusterMembershipCommand } from '../../src/tools/cli/node.ts';
 import { runStatusCommand } from '../../src/tools/cli/status.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { call, eventually, ok, openWorld, type World } from './replication-world.ts';
 
 let world: World;

@@ -12,8 +12,8 @@ import { multiLeaderStreamPeerRequests } from '../../src/replication/multi-leade
 import { peerMessageRegistry } from '../../src/replication/peers/messages.ts';
 import { PeerLink } from '../../src/replication/peers/peer-link.ts';
 import { Databases } from '../../src/storage/database/databases.ts';
-import { casesOfRun, sizeOfRun } from '../cases.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
+import { casesOfRun, sizeOfRun } from '../runner/cases.ts';
 
 const waitOptions = { timeout: 40_000, interval: 20 };
 const strategies = ['single-leader', 'multi-leader', 'leaderless'];

@@ -3,7 +3,7 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
-import { casesOfRun, sizeOfRun } from '../cases.ts';
+import { casesOfRun, sizeOfRun } from '../runner/cases.ts';
 import { admin, ModelDevice, subscribe } from './news-subscriber.ts';
 import { ask } from './node-requests.ts';
 

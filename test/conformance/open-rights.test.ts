@@ -9,7 +9,7 @@ import { Doc, encodeStateAsUpdate } from 'yjs';
 import { systemClock } from '../../src/core/runtime/system-clock.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { AccessRevocationMonitor } from '../../src/server/http/exchange/access-revocation.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { ask } from './node-requests.ts';
 import { eventually, openWorld } from './replication-world.ts';
 

@@ -5,7 +5,7 @@ import { type TestContext, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { TercetError } from '../../src/core/errors/errors.ts';
 import type { TercetNode } from '../../src/node.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { call, eventually, ok, openWorld, type Reply } from './replication-world.ts';
 
 interface Member {

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { openEditor } from '../end-to-end/live-editors.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { eventually, openWorld, type Reply } from './replication-world.ts';
 
 const world = openWorld();

@@ -16,10 +16,10 @@ import { connect, connectReplicas, type TokenSource } from '../../src/sdk/client
 import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { perUserDatabaseNameOf } from '../../src/server/per-user/ownership.ts';
 import { testProvider } from '../../src/testing.ts';
-import { casesOfRun } from '../cases.ts';
 import { openEditor } from '../end-to-end/live-editors.ts';
-import { type IdentityProvider, openIdentityProvider, signingKey } from '../identity-provider.ts';
-import { freePorts } from '../ports.ts';
+import { type IdentityProvider, openIdentityProvider, signingKey } from '../network/identity-provider.ts';
+import { freePorts } from '../network/ports.ts';
+import { casesOfRun } from '../runner/cases.ts';
 import { TestClock } from '../support/test-clock.ts';
 import { ask } from './node-requests.ts';
 

@@ -9,7 +9,7 @@ import { connect } from '../../src/sdk/client/client.ts';
 import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { openTestCluster, type TestCluster, testProvider } from '../../src/testing.ts';
 import { openEditor } from '../end-to-end/live-editors.ts';
-import { openTokenCheck, providerShapes, recipes, tokenTableOf } from '../provider-recipes.ts';
+import { openTokenCheck, providerShapes, recipes, tokenTableOf } from '../network/provider-recipes.ts';
 import { ask } from './node-requests.ts';
 
 const weekMs = 7 * 86_400_000;

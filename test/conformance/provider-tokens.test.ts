@@ -11,7 +11,7 @@ import type { TokenLimits } from '../../src/server/access/jwt-claims.ts';
 import { JwtVerifier } from '../../src/server/access/jwt-verifier.ts';
 import { cloneKeyPairForSafeExport } from '../../src/server/access/key-pair.ts';
 import { readServeCommandOptions } from '../../src/tools/cli/input/serve-options.ts';
-import { openIdentityProvider, type SigningKey, signed, signingKey } from '../identity-provider.ts';
+import { openIdentityProvider, type SigningKey, signed, signingKey } from '../network/identity-provider.ts';
 import { TestClock } from '../support/test-clock.ts';
 
 const [secondMs, minuteMs, dayMs] = [1_000, 60_000, 86_400_000];

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { request as httpRequest, type IncomingMessage, type RequestListener, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { createProxyServer } from '../proxy-server.ts';
+import { createProxyServer } from '../network/proxy-server.ts';
 
 export interface Double {
   readonly url: string;

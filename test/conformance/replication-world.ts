@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import type { RevisionId } from '../../src/core/document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../src/core/document/graph/tree-projection.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 
 export interface Reply {
   readonly status: number;

@@ -14,8 +14,8 @@ import { nodePlatformOf, withNodePlatform } from '../../src/server/wiring/host-m
 import { Databases } from '../../src/storage/database/databases.ts';
 import { createMemoryStore } from '../../src/storage/store/memory-store.ts';
 import type { KeyValueStore } from '../../src/storage/store/store.ts';
-import { isLong, sizeOfRun } from '../cases.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
+import { isLong, sizeOfRun } from '../runner/cases.ts';
 
 const sizes = isLong ? [2_000, 20_000] : [40];
 const waitOptions = { timeout: sizeOfRun(30_000, 400_000), interval: 20 };

@@ -4,7 +4,7 @@ import { cp, rm } from 'node:fs/promises';
 import { afterAll, describe, expect, test } from 'vitest';
 import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import type { TercetNode } from '../../src/node.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { call, eventually, ok, openWorld, untilInRegions } from './replication-world.ts';
 import { switchTo } from './switching-world.ts';
 

@@ -7,8 +7,8 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import type { TercetNode } from '../../src/node.ts';
 import { effectiveDatabaseRight } from '../../src/server/access/database-security.ts';
 import { Database } from '../../src/storage/database/database.ts';
-import { casesOfRun } from '../cases.ts';
 import { openEditor } from '../end-to-end/live-editors.ts';
+import { casesOfRun } from '../runner/cases.ts';
 import { openSharingWorld, type SharingWorld, sha256 } from './sharing-world.ts';
 
 /** With four nodes, one has no replica of a leaderless database. Regions change only the way of multi-leader writes. */

@@ -8,7 +8,7 @@ import type { ReplicationStrategyName } from '../../src/core/config/strategies.t
 import type { TercetNode } from '../../src/node.ts';
 import type { EndpointsByMethod, HttpRouteTable } from '../../src/server/http/request/router.ts';
 import { httpRoutes } from '../../src/server/http/routes.ts';
-import { casesOfRun } from '../cases.ts';
+import { casesOfRun } from '../runner/cases.ts';
 import {
   markerWord,
   type Need,

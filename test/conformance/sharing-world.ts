@@ -6,7 +6,7 @@ import { expect } from 'vitest';
 import { type ReplicationStrategyName, replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import { type NodeOptions, openNode, type TercetNode } from '../../src/node.ts';
 import { testProvider } from '../../src/testing.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { ask } from './node-requests.ts';
 import { eventually, untilInRegions } from './replication-world.ts';
 

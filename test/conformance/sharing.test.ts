@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { IncomingBlob } from '../../src/storage/database/storage/blobs.ts';
-import { casesOfRun } from '../cases.ts';
+import { casesOfRun } from '../runner/cases.ts';
 import { eventually } from './replication-world.ts';
 import { databaseName, openSharingWorld, type SharingWorld, sha256 } from './sharing-world.ts';
 

@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { TercetNode } from '../../src/node.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { eventually, openWorld } from './replication-world.ts';
 
 interface Member {

@@ -2,7 +2,7 @@
 
 import dns from 'node:dns';
 import { afterAll, expect, test, vi } from 'vitest';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { eventually, openWorld } from './replication-world.ts';
 
 const world = openWorld();

@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import type { TercetNode } from '../../src/node.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { call, contentOf, eventually, fillWithEverything, ok, openWorld } from './replication-world.ts';
 import { switchTo } from './switching-world.ts';
 

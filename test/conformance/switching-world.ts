@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import { expect, vi } from 'vitest';
 import type { TercetNode } from '../../src/node.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { call, eventually, ok, untilInRegions, type World } from './replication-world.ts';
 
 /** @param regions one for each node; undefined: the node has none */

@@ -2,7 +2,7 @@
 
 import { randomInt } from 'node:crypto';
 import { beforeEach, expect, it, vi } from 'vitest';
-import { sizeOfRun } from '../cases.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 import { type StoryOptions, TextStory, type Writer } from './text-story.ts';
 
 const seeds = sizeOfRun(6, 200);

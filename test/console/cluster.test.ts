@@ -6,7 +6,7 @@ import { launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { openHarness, type TestNode } from '../end-to-end/harness.ts';
 import { makeConsole } from '../end-to-end/sample.ts';
 import { agreedLeader, createDatabase } from '../end-to-end/single-leader-cluster.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { startPrefixProxy } from './site.ts';
 import { inspect, visit } from './visit.ts';
 

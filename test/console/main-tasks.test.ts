@@ -2,8 +2,8 @@
 
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { isLong } from '../cases.ts';
 import { launchHeadlessShell } from '../end-to-end/chromium.ts';
+import { isLong } from '../runner/cases.ts';
 import { type Hands, handsOn } from './hands.ts';
 import { createConflict, createOrders, longNumber } from './orders.ts';
 import { openSite, type Site } from './site.ts';

@@ -2,8 +2,8 @@
 
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { isLong, sizeOfRun } from '../cases.ts';
 import { launchHeadlessShell } from '../end-to-end/chromium.ts';
+import { isLong, sizeOfRun } from '../runner/cases.ts';
 import { type Hands, handsOn } from './hands.ts';
 import { addRevision, createConflict, createOrders, longNumber } from './orders.ts';
 import { openSite, type Site } from './site.ts';

@@ -4,7 +4,7 @@ import { request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { openTestCluster, type TestCluster, type TestClusterOptions } from '../../src/testing.ts';
 import { makeConsole } from '../end-to-end/sample.ts';
-import { createProxyServer } from '../proxy-server.ts';
+import { createProxyServer } from '../network/proxy-server.ts';
 
 const prefix = '/team/db';
 let building: Promise<void> | undefined;

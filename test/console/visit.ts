@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import type axe from 'axe-core';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { expect, onTestFinished } from 'vitest';
-import { isLong } from '../cases.ts';
 import { root } from '../end-to-end/build.ts';
+import { isLong } from '../runner/cases.ts';
 
 const axeSource = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 const timeoutMs = Number(process.env.TERCET_PATIENCE_MS ?? 20_000);

@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
 import { StorageFullError } from '../../src/sdk/device/ports/storage.ts';
-import { sizeOfRun } from '../cases.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 import {
   type Card,
   type Cards,

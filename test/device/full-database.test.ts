@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { eventually, untilInRegions } from '../conformance/replication-world.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 
 const regions = ['east', 'east', 'west'];
 const name = `userdb-${Buffer.from('ann').toString('hex')}`;

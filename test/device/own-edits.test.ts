@@ -14,8 +14,8 @@ import { SeededRandom } from '../../simulation/random.ts';
 import { openNode } from '../../src/node.ts';
 import { connect, type Database } from '../../src/sdk/client/client.ts';
 import type { DatabaseOptions, DeviceDatabase, Settings } from '../../src/sdk/device/device.ts';
-import { isLong, sizeOfRun } from '../cases.ts';
 import { collect } from '../client/scene.ts';
+import { isLong, sizeOfRun } from '../runner/cases.ts';
 import { LoneNode } from './lone-node.ts';
 
 interface Card {

@@ -9,7 +9,7 @@ import { type DeviceOptions, memoryStorage, openDevice, type SharedDatabase } fr
 import { testProvider } from '../../src/testing.ts';
 import { admin } from '../client/scene.ts';
 import { eventually } from '../conformance/replication-world.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import type { Note } from './world.ts';
 
 export const layouts = {

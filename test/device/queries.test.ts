@@ -10,8 +10,8 @@ import { compileRegex } from '../../src/core/query/regex.ts';
 import { openNode } from '../../src/node.ts';
 import type { Doc, ListOptions, Query } from '../../src/sdk/client/types/client-types.ts';
 import { type DatabaseOptions, memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
-import { sizeOfRun } from '../cases.ts';
 import { collect, upTo } from '../client/scene.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 
 type Body = Record<string, unknown>;
 type Row = Doc<Body>;

@@ -3,7 +3,7 @@
 import fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { DeviceReplica } from '../../src/sdk/device/storage/device-replica.ts';
-import { sizeOfRun } from '../cases.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 import { knownDefect } from '../support/known-defect.ts';
 import { LoneNode } from './lone-node.ts';
 

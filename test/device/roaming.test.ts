@@ -4,9 +4,9 @@ import { describe, expect, it, type TestContext, vi } from 'vitest';
 import type { TercetNode } from '../../src/node.ts';
 import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { Database } from '../../src/storage/database/database.ts';
-import { casesOfRun } from '../cases.ts';
 import { alone, inRegions, openNodes, timeout, until } from '../conformance/linked-nodes.ts';
 import { ask } from '../conformance/node-requests.ts';
+import { casesOfRun } from '../runner/cases.ts';
 import { idsIn } from './lone-node.ts';
 
 /** No replica takes a copy from the feed `source` until the returned function is called. */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { memoryStorage } from '../../src/sdk/device/device.ts';
-import { sizeOfRun } from '../cases.ts';
 import { admin, collect, upTo } from '../client/scene.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 import { cuttable } from './news-relay.ts';
 import { DeviceWorld, type Note, password, patch } from './world.ts';
 

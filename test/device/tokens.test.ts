@@ -3,7 +3,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import { memoryStorage, NoAnswerError, openDevice } from '../../src/sdk/device/device.ts';
-import { casesOfRun } from '../cases.ts';
+import { casesOfRun } from '../runner/cases.ts';
 import { idsIn } from './lone-node.ts';
 import { endedToken, layouts, newcomer, PeopleWorld, tokenFor } from './people-world.ts';
 

@@ -22,8 +22,8 @@ import {
   type DocumentPushOfferRevision,
 } from '../../src/sdk/device/core/push-offers.ts';
 import { withdrawRefusedMerges } from '../../src/sdk/device/core/refused-merges.ts';
-import { isLong, sizeOfRun } from '../cases.ts';
 import { admin, collect } from '../client/scene.ts';
+import { isLong, sizeOfRun } from '../runner/cases.ts';
 import { holdingNewsInPushes } from './news-relay.ts';
 import { DeviceWorld, password } from './world.ts';
 

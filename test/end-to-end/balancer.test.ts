@@ -3,7 +3,7 @@
 import PouchDB from 'pouchdb';
 import memoryAdapter from 'pouchdb-adapter-memory';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { type Balancer, startBalancer } from './balancer.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { remotePouchDB } from './remote-pouchdb.ts';

@@ -5,7 +5,7 @@
 
 import { type IncomingMessage, request, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { createProxyServer } from '../proxy-server.ts';
+import { createProxyServer } from '../network/proxy-server.ts';
 import type { TestNode } from './harness.ts';
 
 export interface Balancer {

@@ -2,9 +2,9 @@
 
 import { randomBytes } from 'node:crypto';
 import { afterAll, expect, test } from 'vitest';
-import { sizeOfRun } from '../cases.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 import { startS3Mock } from '../support/s3-mock.ts';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness } from './harness.ts';
 import { diskWrittenBytes, figuresMissing } from './process-figures.ts';
 

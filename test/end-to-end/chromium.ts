@@ -1,7 +1,7 @@
 /** The browser that is installed on this machine. */
 
 import { type Browser, type BrowserContext, chromium } from 'playwright-core';
-import { findBrowser, findHeadlessShell } from '../find-browser.ts';
+import { findBrowser, findHeadlessShell } from '../engines/find-browser.ts';
 
 /** Chromium reads only the last such list, so this one repeats those of Playwright's that keep pages local and navigations plain. */
 const disabledFeatures = [

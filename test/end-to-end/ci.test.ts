@@ -5,7 +5,7 @@ import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { jobs } from '../jobs.ts';
+import { jobs } from '../runner/jobs.ts';
 import { root } from './build.ts';
 
 const real = ['bash', 'awk', 'dirname', 'env', 'mktemp', 'rm', 'tee'];

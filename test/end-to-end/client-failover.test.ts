@@ -2,8 +2,8 @@
 
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect } from '../../src/sdk/client/client.ts';
-import { sizeOfRun } from '../cases.ts';
 import { collect, upTo } from '../client/scene.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { agreedLeader } from './single-leader-cluster.ts';
 

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { connect, connectReplicas, QuorumError, RequestError } from '../../src/sdk/client/client.ts';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { createLeaderless } from './leaderless-cluster.ts';
 import { ask } from './single-leader-cluster.ts';

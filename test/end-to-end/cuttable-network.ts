@@ -11,7 +11,7 @@
 
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import type { Harness, NodeOptions, TestNode } from './harness.ts';
 
 interface Link {

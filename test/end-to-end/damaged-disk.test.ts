@@ -3,7 +3,7 @@
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { letters } from './incompressible.ts';
 import { ask, createDatabase, untilStatus } from './single-leader-cluster.ts';

@@ -3,8 +3,8 @@
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { freePorts } from '../ports.ts';
-import { waitUntil } from '../waiting.ts';
+import { freePorts } from '../network/ports.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { builtMain, releasedMain } from './build.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { strategies } from './rolling-clients.ts';

@@ -5,8 +5,8 @@ import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { consecutivePorts } from '../ports.ts';
-import { waitUntil } from '../waiting.ts';
+import { consecutivePorts } from '../network/ports.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestProcess } from './harness.ts';
 import { makeExamples, makeSample } from './sample.ts';
 

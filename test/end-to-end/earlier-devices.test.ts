@@ -3,8 +3,8 @@
 import { pathToFileURL } from 'node:url';
 import { describe, expect, it, type TestContext } from 'vitest';
 import type { openDevice } from '../../src/sdk/device/device.ts';
-import { isLong } from '../cases.ts';
 import { fields, noNetwork, RuledWorld, shownBy, soon, strategies, vote } from '../device/ruled-world.ts';
+import { isLong } from '../runner/cases.ts';
 import { releasedLibrary } from './build.ts';
 
 const world = new RuledWorld();

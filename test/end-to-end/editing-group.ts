@@ -3,7 +3,7 @@
 import { expect, onTestFinished } from 'vitest';
 import { connect } from '../../src/sdk/client/client.ts';
 import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
-import { Traffic } from '../traffic.ts';
+import { Traffic } from '../network/traffic.ts';
 
 export interface Member {
   readonly url: string;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import PouchDB from 'pouchdb';
 import memoryAdapter from 'pouchdb-adapter-memory';
 import { afterAll, expect, test } from 'vitest';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness } from './harness.ts';
 import { untilCaughtUp } from './leaderless-cluster.ts';
 import { remotePouchDB } from './remote-pouchdb.ts';

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { parseAllDocuments } from 'yaml';
 import { connect } from '../../src/sdk/client/client.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { type S3Mock, startS3Mock } from '../support/s3-mock.ts';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestProcess } from './harness.ts';
 import { recipeFile, withLocalValues } from './recipes.ts';
 

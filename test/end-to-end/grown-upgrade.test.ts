@@ -2,7 +2,7 @@
 
 import { afterEach, expect, test } from 'vitest';
 import { packageVersion } from '../../src/core/runtime/version.ts';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { builtMain, releasedMain } from './build.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { agreedLeader, ask, createDatabase, untilStatus } from './single-leader-cluster.ts';

@@ -18,8 +18,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createFetchWithCustomCa } from '../../src/core/runtime/custom-ca-fetch.ts';
 import { createTlsContextWithCa } from '../../src/core/runtime/tls-certificates.ts';
-import { freePorts } from '../ports.ts';
-import { waitUntil } from '../waiting.ts';
+import { freePorts } from '../network/ports.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { builtMain } from './build.ts';
 
 /** What runs the program in place of this Node, with its arguments. */

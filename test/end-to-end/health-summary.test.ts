@@ -8,8 +8,8 @@ import { afterEach, expect, onTestFinished, type TestFunction, test } from 'vite
 import { englishClusterHealthTexts } from '../../src/core/overview/health-messages.ts';
 import { type ClusterHealthSummary, summarizeClusterHealth } from '../../src/core/overview/health-summary.ts';
 import type { ClusterOverview } from '../../src/core/overview/overview.ts';
-import { isLong, onlyInLongRuns } from '../cases.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
+import { isLong, onlyInLongRuns } from '../runner/cases.ts';
 import { startCuttableCluster } from './cuttable-network.ts';
 import { type NodeOptions, openHarness, type TestNode } from './harness.ts';
 import { agreedLeader, ask, createDatabase, regionViewOf, untilStatus } from './single-leader-cluster.ts';

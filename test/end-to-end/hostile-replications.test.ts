@@ -1,8 +1,8 @@
 /** Replications whose other end misbehaves: the node says so, gives up or goes on trying, and its other clients notice nothing. */
 
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { freePorts } from '../ports.ts';
-import { waitUntil } from '../waiting.ts';
+import { freePorts } from '../network/ports.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { allBehaviours, type Behaviour, type EvilServer, startEvilServer } from './evil-server.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { type Neighbour, startNeighbour } from './neighbour.ts';

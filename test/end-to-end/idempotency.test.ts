@@ -1,7 +1,7 @@
 /** Clients that send again what was not answered, with the same Idempotency-Key, while leaders die under them. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { agreedLeader, ask, branchesOn, createLedger, type Reply } from './single-leader-cluster.ts';
 

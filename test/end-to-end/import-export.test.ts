@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import iconv from 'iconv-lite';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';
-import { closedUrl } from '../ports.ts';
+import { closedUrl } from '../network/ports.ts';
 import { builtMain } from './build.ts';
 
 let cluster: TestCluster;

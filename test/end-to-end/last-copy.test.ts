@@ -6,7 +6,7 @@ import { request } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { limits } from '../../src/core/config/config.ts';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness } from './harness.ts';
 import { ask, createDatabase, untilStatus } from './single-leader-cluster.ts';
 

@@ -1,8 +1,8 @@
 /** Replications that processes of 0.3.0 have stored run through a rolling upgrade, and then outlive a `kill -9` of their node. */
 
 import { afterAll, expect, test, vi } from 'vitest';
-import { freePorts } from '../ports.ts';
-import { waitUntil } from '../waiting.ts';
+import { freePorts } from '../network/ports.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { builtMain, releasedMain } from './build.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { agreedLeader, ask, createLedger, untilStatus } from './single-leader-cluster.ts';

@@ -2,8 +2,8 @@
 
 import { expect, test } from 'vitest';
 import { checkLinearizability } from '../../simulation/checkers/linearizability.ts';
-import { sizeOfRun } from '../cases.ts';
-import { waitUntil } from '../waiting.ts';
+import { sizeOfRun } from '../runner/cases.ts';
+import { waitUntil } from '../support/waiting.ts';
 import type { TestNode } from './harness.ts';
 import { agreedLeader, branchesOn, type LeaderView, type Leading, missingOn, viewOf } from './single-leader-cluster.ts';
 import { type Load, startLoad } from './single-leader-load.ts';

@@ -1,7 +1,7 @@
 /** What tests of leaderless databases ask of running nodes, and clients that write to them without waiting. */
 
 import { performance } from 'node:perf_hooks';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 import type { TestNode } from './harness.ts';
 import { type Acknowledged, ask, createDatabase, untilStatus } from './single-leader-cluster.ts';
 

@@ -4,8 +4,8 @@
  */
 
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { isLong } from '../cases.ts';
-import { waitUntil } from '../waiting.ts';
+import { isLong } from '../runner/cases.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { createLeaderless } from './leaderless-cluster.ts';
 import { ask, type Reply } from './single-leader-cluster.ts';

@@ -1,7 +1,7 @@
 /** Another node takes the place of an owner that is gone: nothing acknowledged is missed meanwhile and afterwards. */
 
 import { afterEach, expect, test } from 'vitest';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { createLeaderless, startWriting, untilCaughtUp } from './leaderless-cluster.ts';
 import { agreedLeader, ask, type Reply, untilStatus } from './single-leader-cluster.ts';

@@ -5,7 +5,7 @@
 
 import { rm } from 'node:fs/promises';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { createLeaderless, untilAllAnswer } from './leaderless-cluster.ts';
 import { ask, type Reply, untilStatus } from './single-leader-cluster.ts';

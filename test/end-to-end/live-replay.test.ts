@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { skipUnlessLong } from '../cases.ts';
+import { skipUnlessLong } from '../runner/cases.ts';
 import { type CuttableCluster, startCuttableCluster } from './cuttable-network.ts';
 import { type EditingTrace, readTrace, type } from './editing-trace.ts';
 import { type Harness, openHarness } from './harness.ts';

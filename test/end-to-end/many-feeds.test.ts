@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { afterAll, describe, expect, it } from 'vitest';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness } from './harness.ts';
 import { openMainThreadProbe, probeMissing, usedMs } from './main-thread.ts';
 import { connectTo, rawRequest } from './raw-http.ts';

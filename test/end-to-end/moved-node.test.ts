@@ -1,8 +1,8 @@
 /** A node starts again on another port, and the others were told the old one by --peers. */
 
 import { afterAll, expect, test } from 'vitest';
-import { freePorts } from '../ports.ts';
-import { waitUntil } from '../waiting.ts';
+import { freePorts } from '../network/ports.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness } from './harness.ts';
 import { agreedLeader, createLedger, untilStatus, viewOf } from './single-leader-cluster.ts';
 

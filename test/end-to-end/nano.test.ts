@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import nano, { type DocumentScope, type ServerScope } from 'nano';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 
 interface Body {

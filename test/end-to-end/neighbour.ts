@@ -4,7 +4,7 @@
  */
 
 import { request as httpRequest } from 'node:http';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 
 export interface Neighbour {
   /** Rounds of a write, a read and a list so far. */

@@ -7,9 +7,9 @@ import { createServer } from 'node:https';
 import Provider from 'oidc-provider';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../src/sdk/client/client.ts';
-import { createAuthority } from '../certificates.ts';
-import { type SigningKey, signingKey } from '../identity-provider.ts';
-import { freePorts } from '../ports.ts';
+import { createAuthority } from '../network/certificates.ts';
+import { type SigningKey, signingKey } from '../network/identity-provider.ts';
+import { freePorts } from '../network/ports.ts';
 import { fetchTrusting, openHarness } from './harness.ts';
 
 const audience = 'urn:acme:tercet';

@@ -6,8 +6,8 @@
 import PouchDB from 'pouchdb';
 import memoryAdapter from 'pouchdb-adapter-memory';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { sizeOfRun } from '../cases.ts';
-import { waitUntil } from '../waiting.ts';
+import { sizeOfRun } from '../runner/cases.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { startBalancer } from './balancer.ts';
 import { type CuttableCluster, startCuttableCluster } from './cuttable-network.ts';
 import { openHarness, type TestNode } from './harness.ts';

@@ -1,8 +1,8 @@
 /** All nodes of a cluster are replaced, one step typed after the other, and everything that was written is there afterwards. */
 
 import { afterAll, expect, test } from 'vitest';
-import { sizeOfRun } from '../cases.ts';
-import { waitUntil } from '../waiting.ts';
+import { sizeOfRun } from '../runner/cases.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { ask, createDatabase, untilStatus } from './single-leader-cluster.ts';
 

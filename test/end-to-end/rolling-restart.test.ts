@@ -1,8 +1,8 @@
 /** Nodes are restarted one after the other under clients that stay connected: these notice a delay, and no failure. */
 
 import { afterAll, expect, test } from 'vitest';
-import { sizeOfRun } from '../cases.ts';
-import { waitUntil } from '../waiting.ts';
+import { sizeOfRun } from '../runner/cases.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { startRollingClients, strategies } from './rolling-clients.ts';
 import { createDatabase } from './single-leader-cluster.ts';

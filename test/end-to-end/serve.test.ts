@@ -2,8 +2,8 @@ import { existsSync, readdirSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
-import { freePorts } from '../ports.ts';
-import { waitUntil } from '../waiting.ts';
+import { freePorts } from '../network/ports.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness } from './harness.ts';
 import { createDatabase } from './single-leader-cluster.ts';
 

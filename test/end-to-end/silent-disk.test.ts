@@ -1,8 +1,8 @@
 /** A disk that says nothing, as that of a network does whose server is gone: others take over, and nobody waits for it. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { freePorts } from '../ports.ts';
-import { waitUntil } from '../waiting.ts';
+import { freePorts } from '../network/ports.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import {
   agreedLeader,

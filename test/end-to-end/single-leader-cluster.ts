@@ -1,7 +1,7 @@
 /** What tests of single-leader databases ask of a running cluster, and what must be true of it in the end. */
 
 import { leaderWaitTimeoutMs } from '../../src/core/config/config.ts';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 import type { TestNode } from './harness.ts';
 
 export interface Reply {

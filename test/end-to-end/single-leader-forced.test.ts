@@ -1,7 +1,7 @@
 /** A leader that was forced where the majority was lost, and what becomes of the others when they return. */
 
 import { afterEach, expect, test } from 'vitest';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { agreedLeader, ask, createLedger, untilStatus, viewOf } from './single-leader-cluster.ts';
 

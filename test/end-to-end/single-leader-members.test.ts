@@ -2,8 +2,8 @@
 
 import { afterEach, expect, test } from 'vitest';
 import { checkLinearizability } from '../../simulation/checkers/linearizability.ts';
-import { closedUrl, freePorts } from '../ports.ts';
-import { waitUntil } from '../waiting.ts';
+import { closedUrl, freePorts } from '../network/ports.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { agreedLeader, ask, changesOf, createLedger, missingOn, untilStatus, viewOf } from './single-leader-cluster.ts';
 import { startLoad } from './single-leader-load.ts';

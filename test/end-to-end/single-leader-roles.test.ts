@@ -1,8 +1,8 @@
 /** Witnesses, and leaders that are appointed, over real processes. */
 
 import { afterEach, expect, test } from 'vitest';
-import { freePorts } from '../ports.ts';
-import { waitUntil } from '../waiting.ts';
+import { freePorts } from '../network/ports.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { agreedLeader, ask, createLedger, type Reply, untilStatus, viewOf } from './single-leader-cluster.ts';
 

@@ -3,8 +3,8 @@
 import { rm } from 'node:fs/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { checkLinearizability } from '../../simulation/checkers/linearizability.ts';
-import { sizeOfRun } from '../cases.ts';
-import { waitUntil } from '../waiting.ts';
+import { sizeOfRun } from '../runner/cases.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { agreedLeader, ask, branchesOn, changesOf, createLedger, missingOn, viewOf } from './single-leader-cluster.ts';
 import { startLoad } from './single-leader-load.ts';

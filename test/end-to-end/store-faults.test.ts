@@ -9,7 +9,7 @@ import { TercetError } from '../../src/core/errors/errors.ts';
 import { openLevelDbStore } from '../../src/storage/store/leveldb-store.ts';
 import type { KeyValueStore } from '../../src/storage/store/store.ts';
 import { kindsOfWrites, openForWrites, writtenKey } from '../conformance/store-writes.ts';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { builtDirectory } from './build.ts';
 import { batchOf, presenceOf } from './store-faults-batches.ts';
 import {

@@ -13,9 +13,9 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { connect } from '../../src/sdk/client/client.ts';
 import { basicAuthorization } from '../../src/sdk/client/requests/wire.ts';
 import { openDevice, sqliteStorage } from '../../src/sdk/device/device.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { startS3Mock } from '../support/s3-mock.ts';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 
 interface StoredDatabase {

@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { peerAuthProofHeader } from '../../src/core/runtime/peer-proof-headers.ts';
 import { signPeerRequest } from '../../src/server/access/peer-proof.ts';
-import { freePorts } from '../ports.ts';
+import { freePorts } from '../network/ports.ts';
 import { openHarness } from './harness.ts';
 
 const secret = 'the secret of the cluster';

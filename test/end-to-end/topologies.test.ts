@@ -1,8 +1,8 @@
 /** Three regions of one node each in a ring: a change passes through all of them, also when one is gone or leaves. */
 
 import { afterAll, test } from 'vitest';
-import { skipUnlessLong } from '../cases.ts';
-import { waitUntil } from '../waiting.ts';
+import { skipUnlessLong } from '../runner/cases.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { ask, createDatabase, untilStatus } from './single-leader-cluster.ts';
 

@@ -2,8 +2,8 @@
 
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { skipUnlessLong } from '../cases.ts';
-import { waitUntil } from '../waiting.ts';
+import { skipUnlessLong } from '../runner/cases.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { createLeaderless } from './leaderless-cluster.ts';
 import { agreedLeader, createDatabase, createLedger, untilStatus } from './single-leader-cluster.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../src/sdk/client/client.ts';
 import { openTestCluster } from '../../src/testing.ts';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { bundle, root } from './build.ts';
 import { openHarness } from './harness.ts';
 

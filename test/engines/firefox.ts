@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
 import { WebSocket } from 'ws';
-import { findFirefox } from '../find-browser.ts';
 import { BrowserProcess, type Engine, type Profile, scripted, type Tab } from './engine.ts';
+import { findFirefox } from './find-browser.ts';
 
 const local = {
   // No name is looked up, so Firefox reaches only the addresses that a test gives it.

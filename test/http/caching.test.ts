@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { corsSettingsForOrigins } from '../../src/server/http/exchange/cors.ts';
 import { type FakeNode, startFakeNode } from '../conformance/fake-cluster.ts';
-import { sourceFiles } from '../source-files.ts';
+import { sourceFiles } from '../runner/source-files.ts';
 
 const [unstored, stream, revalidated] = ['private, no-store', 'private, no-store, no-transform', 'private, no-cache'];
 const origin = 'http://app.example';

@@ -7,7 +7,7 @@ import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { leaderWaitTimeoutMs } from '../../src/core/config/config.ts';
 import type { LeaderLocation } from '../../src/replication/services/node-services.ts';
 import { type FakeNode, startFakeNode } from '../conformance/fake-cluster.ts';
-import { closedUrl } from '../ports.ts';
+import { closedUrl } from '../network/ports.ts';
 
 type Play = (socket: Socket, received: string) => void;
 

@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { RaftGroupStatus } from '../../src/replication/services/node-services.ts';
 import { type FakeNode, startFakeNode } from '../conformance/fake-cluster.ts';
-import { closedUrl } from '../ports.ts';
+import { closedUrl } from '../network/ports.ts';
 
 let leader: FakeNode;
 let follower: FakeNode;

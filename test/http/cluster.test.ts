@@ -2,7 +2,7 @@ import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { formatOnBehalfOfHeader } from '../../src/server/access/on-behalf-of.ts';
 import { type FakeNode, startFakeNode } from '../conformance/fake-cluster.ts';
-import { closedUrl } from '../ports.ts';
+import { closedUrl } from '../network/ports.ts';
 
 const admins = { root: 'secret' };
 const basic = (name: string, password: string): Record<string, string> => ({

@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { corsSettingsForOrigins } from '../../src/server/http/exchange/cors.ts';
 import { startTestApp, type TestApp } from '../conformance/http-app.ts';
-import { closedUrl } from '../ports.ts';
+import { closedUrl } from '../network/ports.ts';
 
 let app: TestApp;
 const basic = (name: string, password: string) => ({ authorization: `Basic ${btoa(`${name}:${password}`)}` });

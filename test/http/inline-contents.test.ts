@@ -4,8 +4,8 @@ import { createHash } from 'node:crypto';
 import { createConnection } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { isLong } from '../cases.ts';
 import { startTestApp, type TestApp } from '../conformance/http-app.ts';
+import { isLong } from '../runner/cases.ts';
 
 const hasBucket = isLong;
 

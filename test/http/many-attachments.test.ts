@@ -1,8 +1,8 @@
 /** Many small pieces in one request share the rounds to the disk: it costs what its bytes cost. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { isLong } from '../cases.ts';
 import { startTestApp, type TestApp } from '../conformance/http-app.ts';
+import { isLong } from '../runner/cases.ts';
 
 const hasBucket = isLong;
 

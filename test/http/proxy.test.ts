@@ -4,7 +4,7 @@ import { type Server, request as send } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startTestApp, type TestApp } from '../conformance/http-app.ts';
-import { createProxyServer } from '../proxy-server.ts';
+import { createProxyServer } from '../network/proxy-server.ts';
 
 let app: TestApp;
 let proxy: Server;

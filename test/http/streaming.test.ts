@@ -3,8 +3,8 @@
 import { createConnection, type Socket } from 'node:net';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { isLong } from '../cases.ts';
 import { startTestApp, type TestApp } from '../conformance/http-app.ts';
+import { isLong } from '../runner/cases.ts';
 
 const hasBucket = isLong;
 

@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openHarness, type TestNode } from '../end-to-end/harness.ts';
 import { holdMsMax, type MainThreadProbe, openMainThreadProbe, probeMissing } from '../end-to-end/main-thread.ts';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 
 const harness = openHarness();
 afterAll(() => harness.close());

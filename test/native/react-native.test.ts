@@ -10,9 +10,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { connect, type Database, type TercetClient } from '../../src/sdk/client/client.ts';
-import { casesOfRun, skipUnlessLong } from '../cases.ts';
 import { root } from '../end-to-end/build.ts';
 import { openHarness } from '../end-to-end/harness.ts';
+import { casesOfRun, skipUnlessLong } from '../runner/cases.ts';
 import { hermesPlatform, inNativeFolder, type PhoneEngine, SimulatedPhone } from './phone.ts';
 
 interface Build {

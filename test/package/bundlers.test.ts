@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { isLong, onlyInLongRuns } from '../cases.ts';
 import { root } from '../end-to-end/build.ts';
+import { isLong, onlyInLongRuns } from '../runner/cases.ts';
 
 const packages = 'next react react-dom webpack vite zod valibot arktype typescript@5.9 @types/react @types/node@20';
 const timeMsMax = 600_000;

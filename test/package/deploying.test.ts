@@ -9,8 +9,8 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { builtDirectory, builtMain, root } from '../end-to-end/build.ts';
-import { freePorts } from '../ports.ts';
-import { blocksIn, openTerminal } from '../terminal.ts';
+import { freePorts } from '../network/ports.ts';
+import { blocksIn, openTerminal } from '../support/terminal.ts';
 
 const blocks = blocksIn(readFileSync(join(root, 'docs/operating/deploying.md'), 'utf8'), 'sh');
 

@@ -11,9 +11,9 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { resolveNodeOptions } from '../../src/core/config/config.ts';
 import { openTestCluster } from '../../src/testing.ts';
 import { readServeCommandOptions } from '../../src/tools/cli/input/serve-options.ts';
-import { isLong, onlyInLongRuns } from '../cases.ts';
 import { root } from '../end-to-end/build.ts';
-import { closedUrl, freePorts } from '../ports.ts';
+import { closedUrl, freePorts } from '../network/ports.ts';
+import { isLong, onlyInLongRuns } from '../runner/cases.ts';
 
 const execute = promisify(execFile);
 const textOf = (name: string) => readFileSync(join(root, name), 'utf8').replace(/^\s*#.*\n/gm, '');

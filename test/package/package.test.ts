@@ -10,7 +10,7 @@ import { publint } from 'publint';
 import { formatMessage } from 'publint/utils';
 import { afterAll, assert, beforeAll, describe, expect, it } from 'vitest';
 import { makeSample } from '../end-to-end/sample.ts';
-import { deadLinks } from '../page-links.ts';
+import { deadLinks } from '../repository/page-links.ts';
 import { followTutorial, installAsInTutorial } from './tutorial.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));

@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { isLong, onlyInLongRuns } from '../cases.ts';
 import { root } from '../end-to-end/build.ts';
 import { launchChromium } from '../end-to-end/chromium.ts';
+import { isLong, onlyInLongRuns } from '../runner/cases.ts';
 
 const site = join(root, 'dist/site');
 const origin = 'http://127.0.0.1';

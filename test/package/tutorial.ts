@@ -10,8 +10,8 @@ import type { Page } from 'playwright-core';
 import { expect, onTestFinished } from 'vitest';
 import { root } from '../end-to-end/build.ts';
 import { launchHeadlessShell } from '../end-to-end/chromium.ts';
-import { freePorts } from '../ports.ts';
-import { blocksIn, openTerminal } from '../terminal.ts';
+import { freePorts } from '../network/ports.ts';
+import { blocksIn, openTerminal } from '../support/terminal.ts';
 
 const tutorial = readFileSync(join(root, 'docs/start/tutorial.md'), 'utf8');
 

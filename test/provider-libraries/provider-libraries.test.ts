@@ -4,10 +4,10 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { isLong, onlyInLongRuns } from '../cases.ts';
 import { serve } from '../client/faulty-line.ts';
 import { root } from '../end-to-end/build.ts';
-import { openTokenCheck, providerShapes, providersPage, recipes, tokenTableOf } from '../provider-recipes.ts';
+import { openTokenCheck, providerShapes, providersPage, recipes, tokenTableOf } from '../network/provider-recipes.ts';
+import { isLong, onlyInLongRuns } from '../runner/cases.ts';
 
 function installLibraries() {
   execFileSync(process.execPath, [join(root, 'scripts', 'install.mjs'), 'test/provider-libraries']);

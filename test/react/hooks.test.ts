@@ -5,10 +5,10 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { sizeOfRun } from '../cases.ts';
 import { pageBundle } from '../client/page-bundle.ts';
 import { newcomer } from '../device/people-world.ts';
 import { root } from '../end-to-end/build.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 import { ReactWorld, shown } from './react-world.ts';
 import type { Step } from './story-steps.ts';
 

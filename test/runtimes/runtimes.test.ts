@@ -6,15 +6,15 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { casesOfRun } from '../cases.ts';
-import { createAuthority } from '../certificates.ts';
 import { builtDirectory, bundle, root } from '../end-to-end/build.ts';
 import { fetchTrusting, type NodeOptions, openHarness, type Runtime, type TestNode } from '../end-to-end/harness.ts';
 import { openEditor } from '../end-to-end/live-editors.ts';
 import { connectTo, jsonRequest, rawRequest, readReply } from '../end-to-end/raw-http.ts';
 import { strategies } from '../end-to-end/rolling-clients.ts';
 import { ask, createDatabase, untilStatus } from '../end-to-end/single-leader-cluster.ts';
-import { freePorts } from '../ports.ts';
+import { createAuthority } from '../network/certificates.ts';
+import { freePorts } from '../network/ports.ts';
+import { casesOfRun } from '../runner/cases.ts';
 
 const folder = join(root, 'test', 'runtimes');
 const installed = (name: string) => join(folder, 'node_modules', '.bin', name);

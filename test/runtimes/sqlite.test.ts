@@ -10,9 +10,9 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { openNode } from '../../src/node.ts';
 import { connect } from '../../src/sdk/client/client.ts';
-import { casesOfRun, sizeOfRun } from '../cases.ts';
 import { collect } from '../client/scene.ts';
 import { bundle, root } from '../end-to-end/build.ts';
+import { casesOfRun, sizeOfRun } from '../runner/cases.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'tercet-sqlite-'));
 const child = join(directory, 'child.mjs');

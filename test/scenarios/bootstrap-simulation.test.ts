@@ -3,7 +3,7 @@ import { type BootstrapDecisions, bootstrapBugs, productionDecisions } from '../
 import { bootstrapProfile, runBootstrap } from '../../simulation/bootstrap/run.ts';
 import { renderFailure } from '../../simulation/report.ts';
 import { nodesOfSeed } from '../../simulation/run.ts';
-import { sizeOfRun } from '../cases.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 import { expectCaught } from './planted-bugs.ts';
 
 const seconds = 10;

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { deviceBugs } from '../../simulation/device/canaries.ts';
 import { runDevices, strategyOfSeed } from '../../simulation/device/run.ts';
 import { nodesOfSeed } from '../../simulation/run.ts';
-import { sizeOfRun } from '../cases.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 import { expectCaught } from './planted-bugs.ts';
 
 const run = (seed: number, bug?: string) => runDevices({ seed, nodes: nodesOfSeed(seed), seconds: 2, bug });

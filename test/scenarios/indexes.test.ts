@@ -21,7 +21,7 @@ import { IndexManager } from '../../src/server/indexes/index-manager.ts';
 import type { Database } from '../../src/storage/database/database.ts';
 import type { Databases } from '../../src/storage/database/databases.ts';
 import type { IndexerFeedPosition } from '../../src/storage/database/feed/index-feed.ts';
-import { casesOfRun } from '../cases.ts';
+import { casesOfRun } from '../runner/cases.ts';
 import { databaseName, type IndexWorld, openFollowingWorld, openWritingWorld } from './index-worlds.ts';
 
 const stepsInOne = 60;

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { lawBugs } from '../../simulation/laws/canaries.ts';
 import { runLaws } from '../../simulation/laws/run.ts';
 import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
-import { casesOfRun } from '../cases.ts';
+import { casesOfRun } from '../runner/cases.ts';
 import { expectCaught } from './planted-bugs.ts';
 
 const seconds = 0.5;

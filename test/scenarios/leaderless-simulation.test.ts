@@ -5,7 +5,7 @@ import { leaderlessProfileNamed, leaderlessProfileNames } from '../../simulation
 import { type LeaderlessRunResult, runLeaderless } from '../../simulation/leaderless/run.ts';
 import { renderFailure } from '../../simulation/report.ts';
 import { nodesOfSeed } from '../../simulation/run.ts';
-import { casesOfRun, sizeOfRun } from '../cases.ts';
+import { casesOfRun, sizeOfRun } from '../runner/cases.ts';
 import { expectCaught } from './planted-bugs.ts';
 
 const secondsShort = 3;

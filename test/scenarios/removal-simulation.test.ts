@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type RemovalBug, removalBugNamed, removalBugs } from '../../simulation/removal/canaries.ts';
 import { runRemoval } from '../../simulation/removal/run.ts';
 import { nodesOfSeed } from '../../simulation/run.ts';
-import { sizeOfRun } from '../cases.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 
 const seeds = Array.from({ length: 60 }, (_, at) => at + 1);
 

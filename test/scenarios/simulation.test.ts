@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { secondsDefault } from '../../simulation/options.ts';
 import { nodesOfSeed } from '../../simulation/run.ts';
-import { casesOfRun, sizeOfRun } from '../cases.ts';
+import { casesOfRun, sizeOfRun } from '../runner/cases.ts';
 import { failureOf, runChosen } from './chosen-runs.ts';
 
 const seedsInAll = sizeOfRun(10, 60);

@@ -3,7 +3,7 @@ import { nodesOfSeed } from '../../simulation/run.ts';
 import { type StreamBug, streamBugNamed, streamBugs } from '../../simulation/stream/canaries.ts';
 import { runStream, streamProfiles } from '../../simulation/stream/run.ts';
 import type { ReplicationTopology } from '../../src/core/config/config.ts';
-import { sizeOfRun } from '../cases.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 import { expectCaught } from './planted-bugs.ts';
 
 function run(seed: number, topology: ReplicationTopology, bug?: StreamBug) {

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { nodesOfSeed } from '../../simulation/run.ts';
 import { type SwitchingBug, switchingBugNamed, switchingBugs } from '../../simulation/switching/canaries.ts';
 import { runSwitching, switchingProfiles } from '../../simulation/switching/run.ts';
-import { casesOfRun } from '../cases.ts';
+import { casesOfRun } from '../runner/cases.ts';
 
 function run(profile: string, seed: number, bug?: SwitchingBug) {
   return runSwitching({

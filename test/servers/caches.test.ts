@@ -10,9 +10,9 @@ import { ask } from '../conformance/node-requests.ts';
 import { launchChromium } from '../end-to-end/chromium.ts';
 import { openHarness } from '../end-to-end/harness.ts';
 import { makeConsole } from '../end-to-end/sample.ts';
-import { freePorts } from '../ports.ts';
-import { createProxyServer } from '../proxy-server.ts';
-import { waitUntil } from '../waiting.ts';
+import { freePorts } from '../network/ports.ts';
+import { createProxyServer } from '../network/proxy-server.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { hasNginx, noNginx, spawnNginx } from './nginx.ts';
 
 type Middleware = (request: IncomingMessage, response: ServerResponse, next: () => void) => void;

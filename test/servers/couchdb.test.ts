@@ -8,10 +8,10 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { couchdb, couchdbAdmin } from '../../bench/couchdb.ts';
 import type { RunningNode } from '../../bench/systems.ts';
 import type { TercetNode } from '../../src/node.ts';
-import { casesOfRun } from '../cases.ts';
 import { anyProxyFaults, checkFaultyReplication, openFastNode } from '../conformance/faulty-replication.ts';
 import { type Double, startProxy } from '../conformance/remote-double.ts';
 import { contentOf, fillWithEverything, ok, openWorld } from '../conformance/replication-world.ts';
+import { casesOfRun } from '../runner/cases.ts';
 
 const isInstalled = (process.env.PATH ?? '').split(delimiter).some((folder) => existsSync(join(folder, 'couchdb')));
 const world = openWorld();

@@ -8,7 +8,6 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { WebSocket } from 'ws';
 import { connect } from '../../src/sdk/client/client.ts';
 import { userDatabase } from '../../src/sdk/device/device.ts';
-import { createAuthority } from '../certificates.ts';
 import { serve } from '../client/faulty-line.ts';
 import { pageBundle } from '../client/page-bundle.ts';
 import { signIn, visit } from '../console/visit.ts';
@@ -16,9 +15,10 @@ import { launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { fetchTrusting, openHarness, type TestNode } from '../end-to-end/harness.ts';
 import { recipeBlock, recipeFile, withLocalValues } from '../end-to-end/recipes.ts';
 import { makeConsole } from '../end-to-end/sample.ts';
-import { type IdentityProvider, openIdentityProvider } from '../identity-provider.ts';
-import { freePorts } from '../ports.ts';
-import { waitUntil } from '../waiting.ts';
+import { createAuthority } from '../network/certificates.ts';
+import { type IdentityProvider, openIdentityProvider } from '../network/identity-provider.ts';
+import { freePorts } from '../network/ports.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { hasNginx, spawnNginx } from './nginx.ts';
 
 /** Four nodes and a browser start, which takes a busy machine its time. */

@@ -6,13 +6,13 @@ import { WebSocket } from 'ws';
 import { connect } from '../../src/sdk/client/client.ts';
 import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { createRunningNodeClient } from '../../src/tools/admin/running-node-client.ts';
-import { casesOfRun } from '../cases.ts';
 import { hasUsedBatches, openEditingGroup } from '../end-to-end/editing-group.ts';
 import { openHarness, type TestNode } from '../end-to-end/harness.ts';
 import { strategies } from '../end-to-end/rolling-clients.ts';
 import { ask } from '../end-to-end/single-leader-cluster.ts';
-import { freePorts } from '../ports.ts';
-import { waitUntil } from '../waiting.ts';
+import { freePorts } from '../network/ports.ts';
+import { casesOfRun } from '../runner/cases.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { hasNginx, noNginx, spawnNginx } from './nginx.ts';
 
 /** Three nodes start, which takes a busy machine its time. */

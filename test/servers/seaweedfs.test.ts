@@ -9,8 +9,8 @@ import { systemClock as clock } from '../../src/core/runtime/system-clock.ts';
 import { openObjectStore, type S3Settings } from '../../src/storage/objects/open-object-store.ts';
 import { listAll, testObjectStore } from '../conformance/object-store-conformance.ts';
 import { openHarness, type TestNode, type TestProcess } from '../end-to-end/harness.ts';
-import { closedUrl, freePorts } from '../ports.ts';
-import { waitUntil } from '../waiting.ts';
+import { closedUrl, freePorts } from '../network/ports.ts';
+import { waitUntil } from '../support/waiting.ts';
 import { isSeaweedFsInstalled, type SeaweedFs, startSeaweedFs } from './seaweedfs.ts';
 
 // skip: needs SeaweedFS (`weed`), which .ci/run installs from conda-forge

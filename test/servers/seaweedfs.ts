@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { AwsClient } from 'aws4fetch';
 import type { S3Settings } from '../../src/storage/objects/open-object-store.ts';
-import { freePorts } from '../ports.ts';
-import { waitUntil } from '../waiting.ts';
+import { freePorts } from '../network/ports.ts';
+import { waitUntil } from '../support/waiting.ts';
 
 export const isSeaweedFsInstalled = () => spawnSync('weed', ['version']).error === undefined;
 

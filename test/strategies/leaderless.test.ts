@@ -8,7 +8,6 @@
 
 import { performance } from 'node:perf_hooks';
 import { afterAll, describe, expect, test } from 'vitest';
-import { sizeOfRun } from '../cases.ts';
 import { openHarness, type TestNode } from '../end-to-end/harness.ts';
 import {
   createLeaderless,
@@ -17,7 +16,8 @@ import {
   untilCaughtUp,
   type WriteLoad,
 } from '../end-to-end/leaderless-cluster.ts';
-import { waitUntil } from '../waiting.ts';
+import { sizeOfRun } from '../runner/cases.ts';
+import { waitUntil } from '../support/waiting.ts';
 
 const rounds = sizeOfRun(1, 10);
 const writesBetween = 100;

@@ -3,7 +3,7 @@
 import { afterAll, expect, test } from 'vitest';
 import { openHarness, type TestNode } from '../end-to-end/harness.ts';
 import { createDatabase } from '../end-to-end/single-leader-cluster.ts';
-import { waitUntil } from '../waiting.ts';
+import { waitUntil } from '../support/waiting.ts';
 
 const harness = openHarness();
 afterAll(() => harness.close());

@@ -4,7 +4,7 @@ import { loadScenario } from '../../simulation/laboratory/catalog.ts';
 import type { LabEvent, LabEventOf } from '../../simulation/laboratory/happening.ts';
 import type { LabRun } from '../../simulation/laboratory/run.ts';
 import type { LabAction } from '../../simulation/laboratory/setup.ts';
-import { sizeOfRun } from '../cases.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 
 export const laboratorySeeds = Array.from({ length: sizeOfRun(4, 60) }, (_, index) => index + 1);
 

@@ -11,7 +11,7 @@ import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import type { S3Settings } from '../../src/storage/objects/open-object-store.ts';
-import type { IssuedFiles } from '../certificates.ts';
+import type { IssuedFiles } from '../network/certificates.ts';
 
 export type S3MockAction = 'put' | 'get' | 'list' | 'delete';
 

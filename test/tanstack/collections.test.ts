@@ -9,8 +9,8 @@ import { beforeAll, describe, expect, expectTypeOf, it, onTestFinished } from 'v
 import { SeededRandom } from '../../simulation/random.ts';
 import { ConflictError, type Database, type TercetClient } from '../../src/sdk/client/client.ts';
 import { tercetCollectionOptions } from '../../src/sdk/tanstack/tanstack.ts';
-import { sizeOfRun } from '../cases.ts';
 import { gate, newcomer, PeopleWorld, tokenFor } from '../device/people-world.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 
 type Card = { type: 'card'; title: string; votes: number; labels: string[]; isDone: boolean };
 type Comment = { type: 'comment'; card: string };

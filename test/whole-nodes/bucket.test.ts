@@ -2,7 +2,7 @@
 
 import { it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import { sizeOfRun } from '../cases.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 import { expectToHold } from './expect-to-hold.ts';
 
 const kinds =

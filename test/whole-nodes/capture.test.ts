@@ -10,7 +10,7 @@ import { runAttachmentsCommand } from '../../src/tools/cli/attachments.ts';
 import { runBackupCommand } from '../../src/tools/cli/backup.ts';
 import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
 import { runStatusCommand } from '../../src/tools/cli/status.ts';
-import { isLong } from '../cases.ts';
+import { isLong } from '../runner/cases.ts';
 import type { MemoryChain } from '../support/memory-chain.ts';
 import { pointsDirectoryOf } from './backups.ts';
 import { expectChainToEqualBackup, openChain } from './captured-chain.ts';

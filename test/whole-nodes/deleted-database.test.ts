@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest';
 import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
-import { casesOfRun, sizeOfRun } from '../cases.ts';
+import { casesOfRun, sizeOfRun } from '../runner/cases.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
 
 const _attachments = { file: { content_type: 'text/plain', data: btoa('tea') } };

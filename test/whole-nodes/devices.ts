@@ -3,7 +3,7 @@
 import sqlite from 'node-sqlite3-wasm';
 import type { SeededRandom } from '../../simulation/random.ts';
 import { memoryStorage, openDevice, sqliteStorage } from '../../src/sdk/device/device.ts';
-import { Traffic } from '../traffic.ts';
+import { Traffic } from '../network/traffic.ts';
 import { cardId } from './model/card.ts';
 import { mayContain, type Revision, type Write } from './model/documents.ts';
 import { difference } from './replicas.ts';

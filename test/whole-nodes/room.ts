@@ -2,7 +2,7 @@
 
 import type { SeededRandom } from '../../simulation/random.ts';
 import { connect, RequestError } from '../../src/sdk/client/client.ts';
-import { Traffic } from '../traffic.ts';
+import { Traffic } from '../network/traffic.ts';
 import { deviceOf } from './devices.ts';
 import type { Revision } from './model/documents.ts';
 import { difference, namesOf, winnersOf } from './replicas.ts';

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { SeededRandom } from '../../simulation/random.ts';
-import type { Traffic } from '../traffic.ts';
+import type { Traffic } from '../network/traffic.ts';
 import { layoutOf } from './layout.ts';
 import { withHeldProcess } from './machines/held-process.ts';
 import { HeldTime } from './machines/held-time.ts';

@@ -5,7 +5,7 @@
 
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import type { ProxyRules } from '../faulty-proxy.ts';
+import type { ProxyRules } from '../network/faulty-proxy.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
 import { admin, Cluster } from './machines/cluster.ts';
 import { startProxy } from './machines/proxy.ts';

@@ -9,7 +9,7 @@ import { connect } from '../../src/sdk/client/client.ts';
 import { newSharedDatabaseName } from '../../src/sdk/client/people/shared-database-names.ts';
 import { followTemplate } from '../../src/sdk/worker/worker.ts';
 import { runSwitchStrategyCommand } from '../../src/tools/cli/switch.ts';
-import { isLong } from '../cases.ts';
+import { isLong } from '../runner/cases.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
 import { Operator } from './operator.ts';
 import { steps } from './steps.ts';

@@ -1,7 +1,7 @@
 /** What steps work with: the machines, the databases with their models, and the ways to a node that people and operators have. */
 
 import { SeededRandom } from '../../simulation/random.ts';
-import { batchReader, showingLines, type Traffic } from '../traffic.ts';
+import { batchReader, showingLines, type Traffic } from '../network/traffic.ts';
 import type { DatabaseLayout, Layout } from './layout.ts';
 import { Bucket } from './machines/bucket.ts';
 import { admin, Cluster } from './machines/cluster.ts';

@@ -4,7 +4,7 @@ import { getHeapCodeStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import { isLong } from '../cases.ts';
+import { isLong } from '../runner/cases.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
 import { Operator } from './operator.ts';
 import { findRemains, passErasureTime, requireErased } from './remains.ts';

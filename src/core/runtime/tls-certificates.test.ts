@@ -2,7 +2,7 @@ import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from '
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { type Authority, createAuthority, type IssuedFiles } from '../../../test/certificates.ts';
+import { type Authority, createAuthority, type IssuedFiles } from '../../../test/network/certificates.ts';
 import { type TlsCertificateFiles, TlsCertificates } from './tls-certificates.ts';
 
 const dayMs = 24 * 60 * 60 * 1_000;

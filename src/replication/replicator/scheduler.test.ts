@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { closedUrl } from '../../../test/ports.ts';
+import { closedUrl } from '../../../test/network/ports.ts';
 import { openTestDatabases, writeDocument } from '../../../test/support/memory-database.ts';
 import { noDesignFunctions } from '../../../test/support/no-functions.ts';
 import { sha256Digest128 } from '../../core/runtime/digest.ts';

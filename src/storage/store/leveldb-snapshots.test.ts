@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { SeededRandom } from '../../../simulation/random.ts';
-import { casesOfRun } from '../../../test/cases.ts';
+import { casesOfRun } from '../../../test/runner/cases.ts';
 import { filesHaving, incompressibleText } from '../../../test/support/file-search.ts';
 import { openIndexLevelDb } from './index-leveldb.ts';
 import { parseLevelDbLog } from './leveldb-log.ts';

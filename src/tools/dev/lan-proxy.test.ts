@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { freePorts } from '../../../test/ports.ts';
+import { freePorts } from '../../../test/network/ports.ts';
 import { openTestCluster, type TestCluster } from '../../testing.ts';
 import { serveExampleApps } from './example-apps.ts';
 import { checkDevProxyOptions, startDevLanProxy } from './lan-proxy.ts';

@@ -1,4 +1,4 @@
-/** Knows the run that holds the process, so that test/whole-nodes-timeout.ts can stop it when its test has timed out. */
+/** Knows the run that holds the process, so that test/runner/whole-nodes-timeout.ts can stop it when its test has timed out. */
 
 import { clearInterval, setInterval } from 'node:timers';
 import type { HeldTime } from './held-time.ts';

@@ -1,6 +1,6 @@
 /** Puts the faulty proxy on a machine of its own in the network of a run, in front of a cluster. */
 
-import { type FaultyProxy, startFaultyProxy } from '../../faulty-proxy.ts';
+import { type FaultyProxy, startFaultyProxy } from '../../network/faulty-proxy.ts';
 import { admin, type Cluster } from './cluster.ts';
 import type { Surroundings } from './host.ts';
 

@@ -6,7 +6,7 @@
 
 import { existsSync, readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { sourceFiles } from '../../source-files.ts';
+import { sourceFiles } from '../../runner/source-files.ts';
 import { excuses, laws } from './broken-promise.ts';
 
 const urlOf = (path: string) => new URL(`../../../${path}`, import.meta.url);

@@ -1,6 +1,6 @@
 /** `npm run search`: runs whole nodes with new seeds, or one plan again. */
 
-import '../../compiled-threads.ts';
+import '../../runner/compiled-threads.ts';
 import { parseArgs } from 'node:util';
 import { plantedBugs } from '../canaries/planted-bugs.ts';
 import { layoutOf } from '../layout.ts';

@@ -7,7 +7,7 @@
 
 import type { SeededRandom } from '../../../simulation/random.ts';
 import { runStatusCommand } from '../../../src/tools/cli/status.ts';
-import type { ProxyRules } from '../../faulty-proxy.ts';
+import type { ProxyRules } from '../../network/faulty-proxy.ts';
 import { editOf, readAndWrite } from '../edits.ts';
 import { drawReplication } from '../layout.ts';
 import { type ClusterProxy, startProxy } from '../machines/proxy.ts';

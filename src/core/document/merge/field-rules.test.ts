@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { sizeOfRun } from '../../../../test/cases.ts';
+import { sizeOfRun } from '../../../../test/runner/cases.ts';
 import { MergingTestReplica } from '../../../../test/support/merging-replicas.ts';
 import { ExactNumber } from '../json/exact-number.ts';
 import type { JsonObject } from '../json/json-values.ts';

@@ -11,7 +11,7 @@ import { setImmediate as nextTick } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import fc from 'fast-check';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
-import { createAuthority } from '../../../../test/certificates.ts';
+import { createAuthority } from '../../../../test/network/certificates.ts';
 import { systemClock } from '../../../core/runtime/system-clock.ts';
 import type { TlsServices } from '../../../replication/services/tls-services.ts';
 import { ClientConnection, type ClientConnectionHooks, clientConnectionOf } from '../exchange/client-connection.ts';

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
-import { sizeOfRun } from '../../../../test/cases.ts';
+import { sizeOfRun } from '../../../../test/runner/cases.ts';
 import {
   documentEdit,
   openLeaderlessDatabase,

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { skipUnlessLong } from '../../../../test/cases.ts';
+import { skipUnlessLong } from '../../../../test/runner/cases.ts';
 import {
   documentEdit,
   openLeaderlessDatabase,

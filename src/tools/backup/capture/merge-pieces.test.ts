@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { SeededRandom } from '../../../../simulation/random.ts';
-import { sizeOfRun } from '../../../../test/cases.ts';
+import { sizeOfRun } from '../../../../test/runner/cases.ts';
 import { collectLines } from '../../../../test/support/memory-chain.ts';
 import { mergePieces } from './merge-pieces.ts';
 

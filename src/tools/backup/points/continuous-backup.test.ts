@@ -1,7 +1,7 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
-import { sizeOfRun } from '../../../../test/cases.ts';
+import { sizeOfRun } from '../../../../test/runner/cases.ts';
 import { dayMs, minuteMs, PointTarget } from '../../../../test/support/point-targets.ts';
 import { sha256Digest128 } from '../../../core/runtime/digest.ts';
 import { ObjectStoreError, objectBytesMax } from '../../../storage/objects/object-store.ts';

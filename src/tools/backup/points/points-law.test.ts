@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
-import { sizeOfRun } from '../../../../test/cases.ts';
+import { sizeOfRun } from '../../../../test/runner/cases.ts';
 import { dayMs, minuteMs, PointTarget } from '../../../../test/support/point-targets.ts';
 import { newBucketContentIdentity, writeBucketContent } from '../../../storage/objects/content-objects.ts';
 import { ObjectStoreError } from '../../../storage/objects/object-store.ts';

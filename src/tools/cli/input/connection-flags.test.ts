@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { serve } from '../../../../test/client/faulty-line.ts';
-import { closedUrl } from '../../../../test/ports.ts';
+import { closedUrl } from '../../../../test/network/ports.ts';
 import { OptionsError } from '../../../core/config/config.ts';
 import { openTestCluster, type TestCluster } from '../../../testing.ts';
 import { createNodeClientFromFlags } from './connection-flags.ts';

@@ -6,8 +6,7 @@
 import { readSources } from './source-files.ts';
 
 export const foldersByJob = {
-  /** `test` stands for the files directly in it, which check the repository. */
-  quick: ['src', 'test', 'test/http', 'test/strategies'],
+  quick: ['src', 'test/engines', 'test/http', 'test/repository', 'test/runner', 'test/strategies', 'test/tidy'],
   core: ['bench', 'console', 'examples', 'simulation', 'test/scenarios', 'test/whole-nodes'],
   cluster: ['test/client', 'test/conformance', 'test/device', 'test/files', 'test/tanstack'],
   processes: ['test/end-to-end'],
@@ -28,7 +27,7 @@ export const jobsWithOnlyNodeAndGit: readonly Job[] = ['quick', 'core', 'cluster
 export function jobOf(path: string): Job {
   const [folder] = /^(test\/[^/]+(?=\/)|[^/]+)/.exec(path)!;
   const job = jobs.find((each) => foldersByJob[each].includes(folder));
-  if (job === undefined) throw new Error(`No job runs ${path}. Add the folder ${folder} to test/jobs.ts.`);
+  if (job === undefined) throw new Error(`No job runs ${path}. Add the folder ${folder} to test/runner/jobs.ts.`);
   return job;
 }
 
@@ -37,6 +36,6 @@ export function withLongVariants(paths: readonly string[]): readonly string[] {
   const { loadedBy } = readSources();
   return paths.filter((path) => {
     const loaded = loadedBy([path]);
-    return loaded.has('test/cases.ts') || loaded.has('fast-check');
+    return loaded.has('test/runner/cases.ts') || loaded.has('fast-check');
   });
 }

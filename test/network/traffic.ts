@@ -1,6 +1,6 @@
 /** Reads what a program's own `fetch` sees, so that tests can judge the batches of `_news`, and tell them from pulls. */
 
-import type { ChangeSubscription, NewsLine } from '../src/core/sync/change-batches.ts';
+import type { ChangeSubscription, NewsLine } from '../../src/core/sync/change-batches.ts';
 
 /** The same answer, whose reader also shows each complete line to `see`. An error of `see` breaks the answer off. */
 export function showingLines(answer: Response, see: (line: string) => void): Response {

@@ -1,5 +1,5 @@
 import { createServer, type RequestListener, type Server } from 'node:http';
-import { httpKeepAliveMs } from '../src/server/http/server/idle-timeouts.ts';
+import { httpKeepAliveMs } from '../../src/server/http/server/idle-timeouts.ts';
 
 /**
  * A server that may pass on a node's headers. Their `Keep-Alive` tells clients how long an idle connection lasts, so this server keeps

@@ -8,9 +8,9 @@ import { Agent, request as httpRequest, type IncomingMessage, type ServerRespons
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import fc from 'fast-check';
-import type { Clock } from '../src/core/runtime/ports.ts';
-import { systemClock } from '../src/core/runtime/system-clock.ts';
-import type { NodePlatform } from '../src/server/wiring/host-machine.ts';
+import type { Clock } from '../../src/core/runtime/ports.ts';
+import { systemClock } from '../../src/core/runtime/system-clock.ts';
+import type { NodePlatform } from '../../src/server/wiring/host-machine.ts';
 import { createProxyServer } from './proxy-server.ts';
 
 /** The request does not reach the server. `429` has no `Retry-After`, and the other two ask for a second. */

@@ -7,15 +7,15 @@
 import { createSecretKey } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { onTestFinished } from 'vitest';
-import { limits, type ProviderOptions } from '../src/core/config/config.ts';
-import { TercetError } from '../src/core/errors/errors.ts';
-import { systemClock } from '../src/core/runtime/system-clock.ts';
-import { parseIdentityProviders } from '../src/server/access/identity-providers.ts';
-import type { TokenLimits } from '../src/server/access/jwt-claims.ts';
-import { JwtVerifier } from '../src/server/access/jwt-verifier.ts';
+import { limits, type ProviderOptions } from '../../src/core/config/config.ts';
+import { TercetError } from '../../src/core/errors/errors.ts';
+import { systemClock } from '../../src/core/runtime/system-clock.ts';
+import { parseIdentityProviders } from '../../src/server/access/identity-providers.ts';
+import type { TokenLimits } from '../../src/server/access/jwt-claims.ts';
+import { JwtVerifier } from '../../src/server/access/jwt-verifier.ts';
 import { type SigningKey, signed, signingKey } from './identity-provider.ts';
 
-export const providersPage = readFileSync(new URL('../docs/apps/identity-providers.md', import.meta.url), 'utf8');
+export const providersPage = readFileSync(new URL('../../docs/apps/identity-providers.md', import.meta.url), 'utf8');
 export const recipes: Record<string, ProviderOptions> = JSON.parse(/```json\n(.*?)```/s.exec(providersPage)![1]!);
 
 export interface TokenCase {

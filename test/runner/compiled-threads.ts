@@ -7,7 +7,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import threads, { Worker, type WorkerOptions } from 'node:worker_threads';
-import { builtDirectory, threadModuleName } from './end-to-end/build.ts';
+import { builtDirectory, threadModuleName } from '../end-to-end/build.ts';
 
 // Building stops this thread for seconds. In the middle of a test, its nodes would lose their leader.
 const built = builtDirectory();

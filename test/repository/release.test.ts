@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 
-const script = fileURLToPath(new URL('../scripts/release.mjs', import.meta.url));
+const script = fileURLToPath(new URL('../../scripts/release.mjs', import.meta.url));
 
 test('source that changes after a release needs a new version, in every file that names one', () => {
   const cwd = mkdtempSync(join(tmpdir(), 'tercet-release-'));

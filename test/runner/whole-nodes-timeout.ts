@@ -3,9 +3,9 @@
  * clock ends a run that hangs. Vitest's timeout only abandons a test, so a hook stops the run before the next test begins.
  */
 
-import './whole-nodes/machines/held-imports.ts';
+import '../whole-nodes/machines/held-imports.ts';
 import { afterEach, expect, vi } from 'vitest';
-import { stopPresentRun } from './whole-nodes/machines/present-run.ts';
+import { stopPresentRun } from '../whole-nodes/machines/present-run.ts';
 
 if (/\/test\/(strategies\/)?whole-nodes\b/.test(expect.getState().testPath!)) vi.setConfig({ testTimeout: 300_000 });
 afterEach(stopPresentRun);

@@ -1,13 +1,13 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import { unusedExceptions } from './tidy/clock-rules.ts';
-import { findViolations, rules } from './tidy/find-violations.ts';
-import { unusedPermissions, upwardPermissions } from './tidy/import-rules.ts';
-import { parseSource, type SourceText } from './tidy/source-file.ts';
-import { namesExportedTwice } from './tidy/word-rules.ts';
+import { unusedExceptions } from './clock-rules.ts';
+import { findViolations, rules } from './find-violations.ts';
+import { unusedPermissions, upwardPermissions } from './import-rules.ts';
+import { parseSource, type SourceText } from './source-file.ts';
+import { namesExportedTwice } from './word-rules.ts';
 
-const root = fileURLToPath(new URL('..', import.meta.url));
+const root = fileURLToPath(new URL('../..', import.meta.url));
 
 function readTree(): SourceText[] {
   const folders = ['src', 'test', 'bench', 'scripts', 'simulation', 'examples', 'console'];
@@ -29,7 +29,7 @@ describe('tidy', () => {
     const paths = tree.map((file) => file.path);
     expect(paths).toContain('src/core/errors/errors.ts');
     expect(paths).toContain('src/core/document/graph/revision.ts');
-    expect(paths).toContain('test/tidy.test.ts');
+    expect(paths).toContain('test/tidy/tidy.test.ts');
   });
 
   const violations = findViolations(tree);

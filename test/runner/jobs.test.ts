@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import configOf from '../vitest.config.ts';
+import configOf from '../../vitest.config.ts';
 import { foldersByJob, type Job, jobOf, jobsWithOnlyNodeAndGit } from './jobs.ts';
 import { readSources, testFiles } from './source-files.ts';
 
@@ -24,12 +24,12 @@ function programsOf(job: Job): readonly string[] {
 
 test('every test file is in exactly one job', () => {
   expect(includedIn('test').toSorted()).toEqual(files.toSorted());
-  expect(files).toContain('test/jobs.test.ts');
+  expect(files).toContain('test/runner/jobs.test.ts');
 });
 
 test.each([
   ['src/new/idea.test.ts', 'quick'],
-  ['test/idea.test.ts', 'quick'],
+  ['test/repository/idea.test.ts', 'quick'],
   ['console/idea.test.ts', 'core'],
   ['test/console/new/idea.test.ts', 'platforms'],
 ])('%s is in the job %s', (path, job) => {
@@ -37,7 +37,7 @@ test.each([
 });
 
 test('a new folder of tests must get a job, and no job names a folder that is gone', () => {
-  expect(() => jobOf('test/new/idea.test.ts')).toThrow('Add the folder test/new to test/jobs.ts');
+  expect(() => jobOf('test/new/idea.test.ts')).toThrow('Add the folder test/new to test/runner/jobs.ts');
   const folders = Object.values(foldersByJob).flat();
   expect(folders.filter((folder) => !files.some((path) => path.startsWith(`${folder}/`)))).toEqual([]);
 });
@@ -58,7 +58,7 @@ test('a long run takes the files that ask for its switch, also through a helper,
   expect(long).toContain('test/end-to-end/limits.test.ts');
   expect(long).toContain('test/strategies/single-leader.test.ts');
   expect(long).toContain('test/client/failover-laws.test.ts');
-  expect(long).not.toContain('test/docs.test.ts');
+  expect(long).not.toContain('test/repository/docs.test.ts');
 });
 
 test('no other variable decides how much a test does', () => {
@@ -68,5 +68,5 @@ test('no other variable decides how much a test does', () => {
       .filter(([, name]) => !known.test(name!))
       .map(([, name]) => `${name} in ${path}`),
   );
-  expect(others).toEqual(['TERCET_LONG in test/cases.ts']);
+  expect(others).toEqual(['TERCET_LONG in test/runner/cases.ts']);
 });

@@ -2,8 +2,8 @@
 
 import { generateKeyPairSync, type KeyObject, randomUUID } from 'node:crypto';
 import { SignJWT } from 'jose';
-import { cloneKeyPairForSafeExport } from '../src/server/access/key-pair.ts';
-import { serve } from './client/faulty-line.ts';
+import { cloneKeyPairForSafeExport } from '../../src/server/access/key-pair.ts';
+import { serve } from '../client/faulty-line.ts';
 
 export interface SigningKey {
   readonly alg: string;

@@ -2,16 +2,16 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join, posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import { adjustableLimitNames, limits } from '../src/core/config/config.ts';
-import { errorCodes, failure } from '../src/core/errors/errors.ts';
-import { ackParameterNames } from '../src/server/http/input/ack-parameters.ts';
-import { leaderlessParameterNames } from '../src/server/http/input/leaderless-parameters.ts';
-import { httpRoutes } from '../src/server/http/routes.ts';
-import { serveSettingFlags } from '../src/tools/cli/input/serve-options.ts';
+import { adjustableLimitNames, limits } from '../../src/core/config/config.ts';
+import { errorCodes, failure } from '../../src/core/errors/errors.ts';
+import { ackParameterNames } from '../../src/server/http/input/ack-parameters.ts';
+import { leaderlessParameterNames } from '../../src/server/http/input/leaderless-parameters.ts';
+import { httpRoutes } from '../../src/server/http/routes.ts';
+import { serveSettingFlags } from '../../src/tools/cli/input/serve-options.ts';
+import { testFiles } from '../runner/source-files.ts';
 import { deadLinks, linksIn, withoutCodeBlocks } from './page-links.ts';
-import { testFiles } from './source-files.ts';
 
-const root = fileURLToPath(new URL('..', import.meta.url));
+const root = fileURLToPath(new URL('../..', import.meta.url));
 const read = (path: string) => readFileSync(join(root, path), 'utf8');
 
 const has = (path: string) => existsSync(join(root, path));
@@ -63,7 +63,10 @@ describe('links in the pages', () => {
     };
     const tree = { has: (path: string) => path in files, read: (path: string) => files[path]! };
     expect(deadLinks('docs/a.md', tree)).toEqual(['b.md', 'a.svg', 'a.png', '#twice', '../b.md#comment', '../../b.md']);
-    expect(deadPaths('`src/node.ts` `test/docs` `src/nod` `test/none.ts`')).toEqual(['src/nod', 'test/none.ts']);
+    expect(deadPaths('`src/node.ts` `test/repository/docs` `src/nod` `test/none.ts`')).toEqual([
+      'src/nod',
+      'test/none.ts',
+    ]);
   });
 });
 
