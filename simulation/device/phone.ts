@@ -7,7 +7,6 @@ import {
   type DeviceWriteContext,
   hasUnsentRevisions,
 } from '../../src/sdk/device/core/document-entry.ts';
-import { createFieldMerger } from '../../src/sdk/device/core/field-merger.ts';
 import {
   type DeviceReplicaChange,
   DeviceReplicaPageIndex,
@@ -77,7 +76,6 @@ export class SyncingPhone {
       user: this.name,
       ms: this.#world.now() / 1_000,
       writer: this.name,
-      merger: createFieldMerger(),
     };
   }
 

@@ -1,6 +1,7 @@
 /** A device's replica of the one document, on the cores of src/sdk/device. The profile `devices` has its storage and its pace. */
 
 import type { RevisionId } from '../../src/core/document/graph/revision.ts';
+import { FieldWriteIdAllocator } from '../../src/core/document/merge/edit-field-versions.ts';
 import { resolveDeviceConflict } from '../../src/sdk/device/core/conflict-resolution.ts';
 import {
   type DeviceDocumentEntry,
@@ -9,7 +10,6 @@ import {
   hasUnsentRevisions,
 } from '../../src/sdk/device/core/document-entry.ts';
 import { applyDeviceEdit, parentRevisionsForEdit } from '../../src/sdk/device/core/edits.ts';
-import { createFieldMerger, type FieldMerger } from '../../src/sdk/device/core/field-merger.ts';
 import { applyPulledDocument } from '../../src/sdk/device/core/pulled-documents.ts';
 import { applyPushAcknowledgement, buildDocumentPushOffer } from '../../src/sdk/device/core/push-offers.ts';
 import { digest128 } from '../digest.ts';
@@ -22,18 +22,18 @@ export class MergingPhone {
   readonly name: string;
   readonly #options: MergingReplicaOptions;
   #entry: DeviceDocumentEntry;
-  #merger: FieldMerger;
+  #runs: FieldWriteIdAllocator;
   #lives = 0;
 
   constructor(options: MergingReplicaOptions, first: DeviceDocumentEntry) {
     this.name = options.name;
     this.#options = options;
     this.#entry = first;
-    this.#merger = createFieldMerger(this.name);
+    this.#runs = new FieldWriteIdAllocator(this.name);
   }
 
   restart(): void {
-    this.#merger = createFieldMerger(`${this.name} ${++this.#lives}`);
+    this.#runs = new FieldWriteIdAllocator(`${this.name} ${++this.#lives}`);
   }
 
   get sides(): readonly RevisionId[] {
@@ -73,6 +73,6 @@ export class MergingPhone {
   get #writing(): DeviceWriteContext {
     const { name, nowMs, rule } = this.#options;
     const merges = rule === 'merge' ? rule : undefined;
-    return { digest: digest128, rule: merges, user: name, ms: nowMs(), writer: name, merger: this.#merger };
+    return { digest: digest128, rule: merges, user: name, ms: nowMs(), writer: name, runs: this.#runs };
   }
 }

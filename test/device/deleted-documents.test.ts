@@ -12,7 +12,6 @@ import { removedSyncedDocument } from '../../src/core/sync/synced-document.ts';
 import { openNode } from '../../src/node.ts';
 import { unknownPastCut } from '../../src/sdk/device/core/document-entry.ts';
 import { applyDeviceEdit } from '../../src/sdk/device/core/edits.ts';
-import { createFieldMerger } from '../../src/sdk/device/core/field-merger.ts';
 import { completePartialEntry } from '../../src/sdk/device/core/partial-entries.ts';
 import { applyPushAcknowledgement, buildDocumentPushOffer } from '../../src/sdk/device/core/push-offers.ts';
 import { withNodePlatform } from '../../src/server/wiring/host-machine.ts';
@@ -113,7 +112,6 @@ const writeContext = {
   user: undefined,
   ms: 0,
   writer: '',
-  merger: createFieldMerger(),
 };
 const strategies = ['single-leader', 'multi-leader', 'leaderless'];
 const rules = ['merge', 'text', 'last-write-wins'].map((rule) => `multi-leader&resolver=${rule}`);

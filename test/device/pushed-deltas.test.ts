@@ -3,13 +3,13 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RevisionId } from '../../src/core/document/graph/revision.ts';
+import { FieldWriteIdAllocator } from '../../src/core/document/merge/edit-field-versions.ts';
 import { sha256Digest128 as digest } from '../../src/core/runtime/digest.ts';
 import { encodeRevisionDelta } from '../../src/core/sync/revision-delta.ts';
 import { parseRevisionHistory, removedSyncedDocument } from '../../src/core/sync/synced-document.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import type { DeviceDocumentEntry, DeviceWriteContext } from '../../src/sdk/device/core/document-entry.ts';
 import { canonicalDocumentBodyOf } from '../../src/sdk/device/core/edits.ts';
-import { createFieldMerger } from '../../src/sdk/device/core/field-merger.ts';
 import { applyOwnEdit } from '../../src/sdk/device/core/own-edits.ts';
 import { applyPulledDocument } from '../../src/sdk/device/core/pulled-documents.ts';
 import { PushDeltaEncoder } from '../../src/sdk/device/core/push-deltas.ts';
@@ -78,9 +78,9 @@ describe('two people who edit, delete, push and pull at random', () => {
     const story = fc.asyncProperty(fc.array(step, { minLength: 25, maxLength: 30 }), async (steps) => {
       const id = `${++seen.documents}`;
       const entries: DeviceDocumentEntry[] = [removedSyncedDocument(id), removedSyncedDocument(id)];
-      const mergers = [createFieldMerger('a'.repeat(32)), createFieldMerger('b'.repeat(32))];
+      const allocators = [new FieldWriteIdAllocator('a'.repeat(32)), new FieldWriteIdAllocator('b'.repeat(32))];
       for (const { field, kind, value, who } of steps) {
-        const context: DeviceWriteContext = { digest, rule, user: 'root', ms: 0, writer: '', merger: mergers[who]! };
+        const context: DeviceWriteContext = { digest, rule, user: 'root', ms: 0, writer: '', runs: allocators[who]! };
         const entry = entries[who]!;
         const replica = { options: {}, pages: { facts: {}, entry: () => entry }, writeContext: () => context };
         const push = async (name: string, offers: readonly DocumentPushOffer[]) => {

@@ -7,12 +7,12 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { deriveRevisionId, type RevisionId } from '../../src/core/document/graph/revision.ts';
 import { derivedTombstoneIdOf } from '../../src/core/document/graph/tree-projection.ts';
+import { FieldWriteIdAllocator } from '../../src/core/document/merge/edit-field-versions.ts';
 import type { FieldRules } from '../../src/core/document/merge/field-rules.ts';
 import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
 import type { Settings } from '../../src/sdk/client/client.ts';
 import type { DeviceDocumentEntry, DeviceWriteContext } from '../../src/sdk/device/core/document-entry.ts';
 import { canonicalDocumentBodyOf } from '../../src/sdk/device/core/edits.ts';
-import { createFieldMerger } from '../../src/sdk/device/core/field-merger.ts';
 import { applyOwnEdit } from '../../src/sdk/device/core/own-edits.ts';
 import { applyPulledDocument } from '../../src/sdk/device/core/pulled-documents.ts';
 import {
@@ -62,7 +62,7 @@ let count = 0;
 class Phone {
   entry: DeviceDocumentEntry;
   upgrade = (body: Json): object => body;
-  #merger = createFieldMerger(String(count++));
+  #runs = new FieldWriteIdAllocator(String(count++));
   readonly #board: Board;
   readonly #user: string;
   /** A device of 0.4.0 does not know which of its revisions are merges. */
@@ -74,13 +74,13 @@ class Phone {
   }
 
   get #context(): DeviceWriteContext {
-    const [ms, user, merger] = [Date.now(), this.#user, this.#merger];
+    const [ms, user, runs] = [Date.now(), this.#user, this.#runs];
     const timeOf = (version: { readonly ms?: number | undefined }) => version.ms;
     return {
       digest: sha256Digest128,
       rule: 'merge',
       rules: this.#board.fields,
-      merger,
+      runs,
       ms,
       user,
       timeOf,
@@ -118,7 +118,7 @@ class Phone {
 
   /** The next edit begins another run. */
   reload(): this {
-    this.#merger = createFieldMerger(String(count++));
+    this.#runs = new FieldWriteIdAllocator(String(count++));
     return this;
   }
 

@@ -123,18 +123,9 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
     {
       name: 'device-forgets-its-saves',
       plan: plans.device,
-      plant: replacing(DeviceReplica, 'writeContext', ({ real }, told) => {
-        const context = real(told);
-        return {
-          ...context,
-          merger: {
-            ...context.merger,
-            mergeSave: () => undefined,
-            overwrittenSides: () => [],
-            seenWithOwnValues: (_entry, _present, { seen }) => seen,
-            save: (entry, saving, _saves, given) => context.merger.save(entry, saving, [], given),
-          },
-        };
+      plant: replacing(DeviceReplica, 'save', ({ real, self }, { id, rev, seen, wanted }, check) => {
+        Object.assign(self.pages.entry(id), { ownWrites: undefined });
+        return real({ id, rev, seen, wanted }, check);
       }),
     },
   ],

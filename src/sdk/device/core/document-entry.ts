@@ -20,6 +20,7 @@ import {
 } from '../../../core/document/graph/revision.ts';
 import type { RevisionGraph, RevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
 import { descendantLeavesOf, revisionPathOf } from '../../../core/document/graph/revision-path.ts';
+import type { FieldWriteIdAllocator } from '../../../core/document/merge/edit-field-versions.ts';
 import { wasMadeUnderFieldRules } from '../../../core/document/merge/field-rule-flags.ts';
 import type { FieldRules } from '../../../core/document/merge/field-rules.ts';
 import type { TextMergeFunctions } from '../../../core/document/text/text-merge-rule.ts';
@@ -31,7 +32,6 @@ import {
   type SyncedDocument,
   type SyncedRevision,
 } from '../../../core/sync/synced-document.ts';
-import type { FieldMerger } from './field-merger.ts';
 
 export interface DeviceDocumentVersion extends SyncedRevision {
   readonly isOwn?: boolean | undefined;
@@ -123,7 +123,8 @@ export interface DeviceWriteContext {
   readonly writer: string;
   /** See `SyncResponseHeader`. */
   readonly isTimed?: boolean | undefined;
-  readonly merger: FieldMerger;
+  /** The runs of writes that this tab has begun. Without them, field versions remember fewer writes. */
+  readonly runs?: FieldWriteIdAllocator | undefined;
   /** By id: the entries that the latest deleted documents had before. */
   readonly deleted?: ReadonlyMap<string, DeviceDocumentEntry>;
   /** The fields of a version in the shape in which the program shows them. */
@@ -177,10 +178,6 @@ export function findDescendantLeaf(
   const following = sides.filter(({ rev }) => descendants.some(({ revision }) => revision === rev));
   const choice = following.length > 0 ? following : sides;
   return choice.find(({ isOwn }) => isOwn) ?? choice[0];
-}
-
-export function mergeSidesByRule(entry: DeviceDocumentEntry, context: DeviceWriteContext): DeviceDocumentEntry {
-  return context.merger.resolveConflict(entry, context);
 }
 
 export function recordsFieldVersions({ lacksTextRule, rule }: DeviceWriteContext): boolean {

@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
+import { FieldWriteIdAllocator } from '../../../core/document/merge/edit-field-versions.ts';
 import { textMergeFunctions } from '../../../core/document/text/text-merge-rule.ts';
 import { portableDigest128 as digest } from '../../client/ids/sha256.ts';
 import { type DeviceDocumentEntry, deviceEntryLiveLeaves } from './document-entry.ts';
 import { applyDraftSaveToDeviceEntry } from './draft-saves.ts';
-import { createFieldMerger } from './field-merger.ts';
 
 it.each([
   ['tea ham\n', 'tea ham\n', 'tea ham\n\n'],
@@ -13,8 +13,8 @@ it.each([
   ['tea ham\neggs', 'tea ham\neggs', 'tea ham\neggs'],
   ['tea ham roll', 'tea ham\neggs', 'tea ham roll\neggs'],
 ])('a plain draft with %j that meets %j during its save has %j', (typed, arrived, both) => {
-  const [merger, rule] = [createFieldMerger('ann'), textMergeFunctions];
-  const context = { digest, merger, rule, ms: 0, user: 'ann', writer: 'ann' };
+  const [runs, rule] = [new FieldWriteIdAllocator('ann'), textMergeFunctions];
+  const context = { digest, runs, rule, ms: 0, user: 'ann', writer: 'ann' };
   const empty: DeviceDocumentEntry = { id: 'a', history: '', sides: 0, versions: [] };
   const first = applyDraftSaveToDeviceEntry(
     empty,
@@ -33,7 +33,7 @@ it.each([
 });
 
 it('a draft that is typed back before any node has its saves leaves no revision', () => {
-  const context = { digest, merger: createFieldMerger(), rule: undefined, ms: 0, user: 'ann', writer: 'ann' };
+  const context = { digest, rule: undefined, ms: 0, user: 'ann', writer: 'ann' };
   const [rev, seen, wanted] = ['1-a' as RevisionId, '{"n":0}', '{"n":1}'];
   const before: DeviceDocumentEntry = { id: 'a', history: rev, sides: 1, versions: [{ rev, body: seen }] };
   const typed = applyDraftSaveToDeviceEntry(before, { id: 'a', rev, seen, wanted, step: ['draft', 1] }, context);

@@ -15,23 +15,25 @@
 
 import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
 import { buildRevisionGraph, findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
-import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
 import { parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
+import { resolveDeviceConflict } from './conflict-resolution.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,
   type DeviceWriteContext,
   findDescendantLeaf,
   findRevisionInDeviceEntry,
-  mergeSidesByRule,
   presentRevisionOf,
   recordsFieldVersions,
   replaceDeviceEntryGraph,
 } from './document-entry.ts';
 import { applyDeviceEdit, canonicalDocumentBodyOf, type DeviceEdit, parentRevisionsForEdit } from './edits.ts';
 import { applyOwnEdit, changesNothing } from './own-edits.ts';
+import { seenWithOverwrittenValues, seenWithOwnValues, withValuesOf } from './own-values.ts';
 import { reinstateRefusedEdit } from './pulled-documents.ts';
+import { mergedInto, unrounded } from './save-merge.ts';
+import { upgraded } from './upgraded-parents.ts';
 
 export interface DraftSave {
   readonly id: string;
@@ -84,7 +86,7 @@ export function applyDraftSaveToDeviceEntry(
   const isMerged = plainBody(version?.body) !== plainBody(saving.wanted);
   const others = saves.filter(([draft]) => draft !== step?.[0]);
   const counted = step ? { ...entry, saves: [step, ...others].slice(0, draftsMax) } : entry;
-  return { entry: mergeSidesByRule(counted, context), rev, isMerged, version };
+  return { entry: resolveDeviceConflict(counted, context), rev, isMerged, version };
 }
 
 function plainBody(body = '{}'): string {
@@ -121,7 +123,6 @@ function lastSaveIn({ history }: DeviceDocumentEntry, { earlier }: DraftSave): D
 
 function applyToDocument(entry: DeviceDocumentEntry, saving: DraftSave, context: DeviceWriteContext): Saved {
   const { earlier, isClash, named, rev, seen, shown, step, wanted } = saving;
-  const { merger } = context;
   const draft = step?.[0];
   const last = lastSaveIn(entry, saving);
   const side = findDescendantLeaf(entry, last?.rev ?? rev);
@@ -129,8 +130,8 @@ function applyToDocument(entry: DeviceDocumentEntry, saving: DraftSave, context:
   const editOf = (parent: SyncedRevision): DeviceEdit | undefined => {
     const present = upgraded(entry.id, parent, context).body;
     const known = deletion
-      ? merger.seenWithOverwrittenValues(present, saving, context)
-      : present !== seen && merger.seenWithOwnValues(entry, present, saving, context);
+      ? seenWithOverwrittenValues(present, saving, context)
+      : present !== seen && seenWithOwnValues(entry, present, saving, context);
     const body = mergedInto(present, { seen: known || seen, wanted }, context);
     return body === undefined ? body : { parents: [parent.rev], body, attachments: parent.attachments, draft };
   };
@@ -156,47 +157,9 @@ function applyToDocument(entry: DeviceDocumentEntry, saving: DraftSave, context:
   const source = findRevisionInDeviceEntry(entry, rev) ?? side;
   // A merge adds up the changes of counters, sets and texts. So the branch leaves out those that the earlier saves have.
   const first = last && recordsFieldVersions(context) && earlier?.first;
-  const rest = first && mergedInto(first, { seen: merger.withValuesOf(seen, first, context), wanted }, context);
+  const rest = first && mergedInto(first, { seen: withValuesOf(seen, first, context), wanted }, context);
   const body = unrounded(rest || wanted, source?.body);
   return applyOwnEdit(entry, { parents: rev ? [rev] : [], body, attachments: source?.attachments, draft }, context);
-}
-
-export function upgraded(id: string, side: SyncedRevision, { upgradedBodyOf }: DeviceWriteContext): SyncedRevision {
-  return upgradedBodyOf ? { ...side, body: unrounded(upgradedBodyOf(id, side), side.body) } : side;
-}
-
-/** A program has read `stored` with its long numbers rounded. Fields that it has not changed get their digits back. */
-function unrounded(body: string, stored = '{}'): string {
-  const [given, rounded, exact] = [JSON.parse(body), JSON.parse(stored), parseStoredJson(stored)];
-  for (const name of Object.keys(given))
-    if (JSON.stringify(given[name]) === JSON.stringify(rounded[name])) given[name] = exact[name];
-  return canonicalDocumentBodyOf(given);
-}
-
-/** A stored body with the person's changes. Undefined when they clash. */
-export function mergedInto(
-  stored: string,
-  saving: Pick<DraftSave, 'seen' | 'wanted'>,
-  context: DeviceWriteContext,
-): string | undefined {
-  if (stored === saving.seen) return saving.wanted;
-  const seen = parseStoredJson(saving.seen);
-  const wanted = parseStoredJson(saving.wanted);
-  const present = parseStoredJson(stored);
-  // Only the changed fields take part. So a text that was typed without a state of Yjs is merged as a plain one.
-  const names = Object.keys({ ...seen, ...wanted }).filter(
-    (name) =>
-      canonicalDocumentBodyOf({ value: seen[name] }) !== canonicalDocumentBodyOf({ value: wanted[name] }) ||
-      (name === 'text' && seen.yjs !== wanted.yjs),
-  );
-  const changedOf = (body: JsonObject) => Object.fromEntries(names.map((name) => [name, body[name]]));
-  if (canonicalDocumentBodyOf(changedOf(seen)) === canonicalDocumentBodyOf(changedOf(present)))
-    return canonicalDocumentBodyOf({ ...present, ...changedOf(wanted) });
-  const merged = context.merger.mergeSave(
-    [wanted, present, seen].map((body) => canonicalDocumentBodyOf(changedOf(body))),
-    context,
-  );
-  return merged && canonicalDocumentBodyOf({ ...present, ...changedOf(parseStoredJson(merged)) });
 }
 
 function replace(

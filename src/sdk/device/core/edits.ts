@@ -6,12 +6,14 @@ import {
   buildRevisionGraph,
   findRevisionGraphNode,
   isLeafRevision,
+  type RevisionGraph,
   unionRevisionGraphs,
 } from '../../../core/document/graph/revision-graph.ts';
 import { canonicalJson } from '../../../core/document/json/canonical-json.ts';
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import type { KnownWrite } from '../../../core/document/merge/edit-field-versions.ts';
 import { revisionDigestUnderRules } from '../../../core/document/merge/field-rule-flags.ts';
+import { fieldVersionsForLocalEdit } from '../../../core/document/merge/recorded-field-versions.ts';
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import {
   type DeviceDocumentEntry,
@@ -21,6 +23,7 @@ import {
   recordsFieldVersions,
   replaceDeviceEntryGraph,
 } from './document-entry.ts';
+import { deviceHistoryReaderOf } from './history-reader.ts';
 
 export interface DeviceEdit {
   readonly parents: readonly RevisionId[];
@@ -99,7 +102,7 @@ export function addUnsentRevision(
   ofMerge?: Partial<DeviceDocumentVersion>,
 ): DeviceDocumentEntry {
   const { attachments, body, deleted = false, draft, formerRev, parents } = made;
-  const { isOutOfTouch, ms, merger, rules, user } = context;
+  const { isOutOfTouch, ms, rules, user } = context;
   const before = parseRevisionHistory(entry.history);
   if (findRevisionGraphNode(before, rev)) return entry;
   const node = { revision: rev, parents: normalizeRevisionParents(parents), deleted, stored: false };
@@ -110,8 +113,23 @@ export function addUnsentRevision(
   const version = { rev, body, attachments, user, ms, isOwn: true, draft, endsAll, formerRev, unoffered };
   const grown = { ...entry, versions: [...entry.versions, version] };
   const added = ofMerge ?? {
-    marks: recordsFieldVersions(context) ? merger.fieldVersionsOf(grown, graph, [rev, made], context) : undefined,
+    marks: recordsFieldVersions(context) ? fieldVersionsOfEdit(grown, graph, [rev, made], context) : undefined,
   };
   const versions = [...entry.versions, { ...version, ...added, isMerge: ofMerge && true }];
   return replaceDeviceEntryGraph({ ...entry, versions, isParty: true, unsent: [rev, ...(entry.unsent ?? [])] }, graph);
+}
+
+/** The entry and the graph have the new revision already. */
+function fieldVersionsOfEdit(
+  entry: DeviceDocumentEntry,
+  graph: RevisionGraph,
+  [revision, { isUpgrade, knownWrites, parents, replaces }]: readonly [RevisionId, DeviceEdit],
+  context: DeviceWriteContext,
+): string | undefined {
+  const { digest, runs } = context;
+  // Only an edit with several parents has an id that another device may make, too.
+  const author = isUpgrade
+    ? { digest, isUpgrade }
+    : { digest, runs, replaces, knownWrites, isRepeatable: parents.length > 1 };
+  return fieldVersionsForLocalEdit(deviceHistoryReaderOf(entry, graph, context), revision, author);
 }

@@ -11,7 +11,6 @@ import {
   type DeviceWriteContext,
   findRevisionInDeviceEntry,
 } from './document-entry.ts';
-import { encodeUtf8 } from './edits.ts';
 
 export function deviceHistoryReaderOf(
   entry: DeviceDocumentEntry,
@@ -35,5 +34,5 @@ export function deviceHistoryReaderOf(
 }
 
 export function toResolvableLeaf({ attachments = [], body, rev }: SyncedRevision): ResolvableLeaf {
-  return { revision: rev, deleted: false, body: encodeUtf8(body), attachments, stamp: undefined };
+  return { revision: rev, deleted: false, body: new TextEncoder().encode(body), attachments, stamp: undefined };
 }

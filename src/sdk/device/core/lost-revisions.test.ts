@@ -4,7 +4,6 @@ import { portableDigest128 } from '../../client/ids/sha256.ts';
 import { type DeviceDocumentEntry, type DeviceWriteContext, deviceEntryLiveLeaves } from './document-entry.ts';
 import { applyDraftSaveToDeviceEntry } from './draft-saves.ts';
 import { canonicalDocumentBodyOf } from './edits.ts';
-import { createFieldMerger } from './field-merger.ts';
 import { reconcileLostRevisions } from './lost-revisions.ts';
 import { applyPulledDocument } from './pulled-documents.ts';
 import { applyPushAcknowledgement, buildDocumentPushOffer, requeuePushedRevisions } from './push-offers.ts';
@@ -15,7 +14,6 @@ const context: DeviceWriteContext = {
   user: 'ann',
   ms: 0,
   writer: 'ann',
-  merger: createFieldMerger(),
 };
 const acknowledged = (entry: DeviceDocumentEntry) => applyPushAcknowledgement(entry, buildDocumentPushOffer(entry));
 const bodiesOf = (entry: DeviceDocumentEntry) => deviceEntryLiveLeaves(entry).map(({ body }) => JSON.parse(body));

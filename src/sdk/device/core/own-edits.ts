@@ -5,14 +5,17 @@
  */
 
 import { generationOf } from '../../../core/document/graph/revision.ts';
-import { isJsonObject, ownFieldIfJsonObject } from '../../../core/document/json/json-values.ts';
+import { hashOfFieldValue, listChangedFields, writableFieldsOf } from './changed-fields.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,
   type DeviceWriteContext,
   findRevisionInDeviceEntry,
 } from './document-entry.ts';
-import { applyDeviceEdit, type DeviceEdit, type DeviceEditResult, encodeUtf8 } from './edits.ts';
+import { applyDeviceEdit, type DeviceEdit, type DeviceEditResult } from './edits.ts';
+import { findOverwrittenSides } from './own-values.ts';
+import { recordReturnedValues } from './returned-values.ts';
+import { withUpgradedParents } from './upgraded-parents.ts';
 
 /** The field versions of a revision have no room for more writes. */
 const ownWritesMax = 2_000;
@@ -22,12 +25,11 @@ export function applyOwnEdit(
   given: DeviceEdit,
   context: DeviceWriteContext,
 ): DeviceEditResult {
-  const { merger } = context;
-  const [entry, edit] = merger.upgrade(merger.recordReturned(stored, context), given, context);
+  const [entry, edit] = withUpgradedParents(recordReturnedValues(stored, context), given, context);
   const { deleted, parents } = edit;
   const parent = findRevisionInDeviceEntry(entry, parents[0]);
   const changes = parent && !deleted ? listChangedFields(writableFieldsOf(parent), writableFieldsOf(edit)) : [];
-  const overwritten = parents.length === 1 ? merger.overwrittenSides(entry, parent, changes, context) : [];
+  const overwritten = parents.length === 1 ? findOverwrittenSides(entry, parent, changes, context) : [];
   const ends = deleted ? parents.slice(1) : overwritten;
   const made = applyDeviceEdit(entry, { ...edit, parents: [...parents, ...overwritten] }, context);
   const writes = new Map(entry.ownWrites);
@@ -64,33 +66,4 @@ export function changesNothing(entry: DeviceDocumentEntry, edit: DeviceEdit): bo
     attachments.length === kept.length &&
     attachments.every((stub) => kept.includes(stub))
   );
-}
-
-/** Attachments count as one more object, as they do in a merge. */
-export function writableFieldsOf({ attachments = [], body }: Pick<DeviceEdit, 'attachments' | 'body'>): unknown {
-  return { ...JSON.parse(body), _attachments: Object.fromEntries(attachments.map(({ blob, name }) => [name, blob])) };
-}
-
-/** The path is the JSON of each name, joined by commas. */
-export type ChangedField = readonly [path: string, before: unknown, after: unknown];
-
-/** Looks inside objects, also inside those that only one of the two has. */
-export function listChangedFields(before: unknown, after: unknown, path = ''): ChangedField[] {
-  if (![before, after].every(isObjectOrMissing))
-    return JSON.stringify(before) === JSON.stringify(after) ? [] : [[path, before, after]];
-  return Object.keys({ ...(before as object), ...(after as object) }).flatMap((name) =>
-    listChangedFields(ownFieldIfJsonObject(before, name), ownFieldIfJsonObject(after, name), pathInside(path, name)),
-  );
-}
-
-export function pathInside(path: string, name: string): string {
-  return (path && `${path},`) + JSON.stringify(name);
-}
-
-export function isObjectOrMissing(value: unknown): boolean {
-  return value === undefined || isJsonObject(value);
-}
-
-export function hashOfFieldValue(value: unknown, { digest }: DeviceWriteContext): string {
-  return digest(encodeUtf8(JSON.stringify(value) ?? '')).slice(0, 12);
 }

@@ -16,9 +16,16 @@ import { documentRuleScope, ruleScopeAtPath } from '../../../core/document/merge
 import { decodeFieldVersions, emptyVersionVector } from '../../../core/document/merge/field-versions.ts';
 import { formatTallies } from '../../../core/document/merge/tallied-fields.ts';
 import { parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
+import {
+  type ChangedField,
+  fieldNamesOfPath,
+  hashOfFieldValue,
+  isObjectOrMissing,
+  listChangedFields,
+  pathInside,
+} from './changed-fields.ts';
 import { type DeviceDocumentEntry, type DeviceWriteContext, deviceEntryLiveLeaves } from './document-entry.ts';
 import type { DraftSave } from './draft-saves.ts';
-import { type ChangedField, hashOfFieldValue, isObjectOrMissing, listChangedFields, pathInside } from './own-edits.ts';
 
 /** The other sides that differ from `parent` only in values which this device wrote, and which the edit writes anew. */
 export function findOverwrittenSides(
@@ -123,8 +130,4 @@ function isShared(path: string, context: DeviceWriteContext): boolean {
 
 export function fieldRuleAtPath(path: string, { rules }: DeviceWriteContext) {
   return ruleScopeAtPath(documentRuleScope(rules), fieldNamesOfPath(path)).rule;
-}
-
-export function fieldNamesOfPath(path: string): string[] {
-  return JSON.parse(`[${path}]`);
 }

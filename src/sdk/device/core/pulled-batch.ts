@@ -19,11 +19,14 @@ import {
   neverAcknowledgedRevisions,
   recordsFieldVersions,
 } from './document-entry.ts';
+import { setFormerTalliesApart } from './former-tallies.ts';
 import { reconcileLostRevisions } from './lost-revisions.ts';
 import type { DeviceReplicaChange, DeviceReplicaPageIndex, DeviceSyncMetadata } from './pages.ts';
 import { completePartialEntry } from './partial-entries.ts';
 import { applyPulledDocument } from './pulled-documents.ts';
 import type { DocumentPushOffer } from './push-offers.ts';
+import { recordReturnedValues } from './returned-values.ts';
+import { redoUnruledEdits } from './unruled-edits.ts';
 
 export interface PulledDocumentBatch
   extends SyncResponseFirstLine,
@@ -78,8 +81,8 @@ export function replicaChangeFromPull(
   for (const [id, stored] of recordsFieldVersions(context) ? pages.pending : []) {
     const entry = changed.get(id) ?? stored;
     const ruled =
-      (pulled.mayRedo && context.merger.redo(entry, context)) ||
-      (mayBeUnrecorded ? context.merger.recordReturned(entry, context) : entry);
+      (pulled.mayRedo && redoUnruledEdits(entry, context)) ||
+      (mayBeUnrecorded ? recordReturnedValues(entry, context) : entry);
     if (ruled !== entry) changed.set(id, ruled);
   }
   for (const [id, stored] of isAnother && fields ? pages.entries : []) {
@@ -173,7 +176,7 @@ function applyRequestedDocument(
   context: DeviceWriteContext,
 ): DeviceDocumentEntry {
   const { known, purged, removed, ...document } = answer;
-  const entry = stored.isFormer ? context.merger.setApart(stored, answer.history || (known ?? ''), context) : stored;
+  const entry = stored.isFormer ? setFormerTalliesApart(stored, answer.history || (known ?? ''), context) : stored;
   // A lost merge may have come back in another revision's path, which names only one parent. Its other sides are then open at the node.
   const mayLackParents = comparison && !hasUnsentRevisions(entry) && hasAllLeaves(document, entry);
   const mayLack = entry.comparison !== comparison || purged === 'yes' || known === '' || mayLackParents;

@@ -19,6 +19,7 @@ import {
   type SyncedDocument,
   type SyncedRevision,
 } from '../../../core/sync/synced-document.ts';
+import { resolveDeviceConflict } from './conflict-resolution.ts';
 import {
   clearDeviceEntryRevisions,
   type DeviceDocumentEntry,
@@ -26,7 +27,6 @@ import {
   type DeviceWriteContext,
   findRevisionInDeviceEntry,
   hasUnsentRevisions,
-  mergeSidesByRule,
   presentRevisionOf,
   type RefusedDocumentVersion,
   replaceDeviceEntryGraph,
@@ -62,7 +62,7 @@ export function applyPulledDocument(
   };
   const known = replaceDeviceEntryGraph(next, purgeLeafRevisions(joined, outOfReach));
   const isOver = known.sides < 2 && pulled.sides < 2 && unknownThere.length === 0 && !hasUnsentRevisions(known);
-  return mergeSidesByRule(isOver ? { ...known, isParty: undefined } : known, context);
+  return resolveDeviceConflict(isOver ? { ...known, isParty: undefined } : known, context);
 }
 
 /** The generations that the node has forgotten. An old leaf that it does not name is among the winner's ancestors. */

@@ -1,5 +1,5 @@
 /**
- * Turns the offers of a browser replica's push into deltas (core/sync/pushed-delta.ts), for sync/pushing.ts. It comes on demand.
+ * Turns the offers of a browser replica's push into deltas (core/sync/pushed-delta.ts), for sync/pushing.ts.
  *
  * All revisions of an offer are deltas, or none is. A node of 0.4.0 refuses each delta alone, and would take the others too early.
  * A refused delta costs a second request. Where that happens often, as behind a load balancer with such a node, ever more pushes go whole.

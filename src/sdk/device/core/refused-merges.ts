@@ -23,10 +23,10 @@ import {
   liveLeavesKeyOf,
   replaceDeviceEntryGraph,
 } from './document-entry.ts';
-import { mergedInto } from './draft-saves.ts';
 import { applyDeviceEdit } from './edits.ts';
 import type { DocumentPushOffer } from './push-offers.ts';
 import { withReturnedValues } from './returned-values.ts';
+import { mergedInto } from './save-merge.ts';
 
 /**
  * The edits stay unsent, so that the next push gets an answer about each of them alone. Undefined when no merge was refused, or

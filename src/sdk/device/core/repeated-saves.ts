@@ -14,6 +14,7 @@
 
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
+import { fieldNamesOfPath, listChangedFields } from './changed-fields.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceWriteContext,
@@ -23,8 +24,7 @@ import {
 } from './document-entry.ts';
 import { applyDraftSaveToDeviceEntry, type DraftSave, type EarlierSave } from './draft-saves.ts';
 import { canonicalDocumentBodyOf } from './edits.ts';
-import { listChangedFields } from './own-edits.ts';
-import { fieldNamesOfPath, fieldRuleAtPath, withFieldsOf } from './own-values.ts';
+import { fieldRuleAtPath, withFieldsOf } from './own-values.ts';
 import { dismissRefusedEdit } from './push-offers.ts';
 
 export interface SaveCall extends DraftSave {

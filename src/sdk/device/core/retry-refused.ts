@@ -3,8 +3,10 @@
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import { findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
-import { type DeviceDocumentEntry, type DeviceWriteContext, mergeSidesByRule } from './document-entry.ts';
+import { resolveDeviceConflict } from './conflict-resolution.ts';
+import type { DeviceDocumentEntry, DeviceWriteContext } from './document-entry.ts';
 import { applyDeviceEdit, parentRevisionsForEdit } from './edits.ts';
+import { setFormerTalliesApart } from './former-tallies.ts';
 import { mergeDeviceDocumentEntries, reinstateRefusedEdit } from './pulled-documents.ts';
 import { dismissRefusedEdit } from './push-offers.ts';
 
@@ -21,15 +23,15 @@ export function retryRefusedEdit(
   if (history) {
     const versions = [{ ...version, isOwn: true, isLost: true }];
     const lost = { id: entry.id, history, sides: 0, versions, unsent: [rev] };
-    const apart = context.merger.setApart(lost, entry.history, context);
-    return mergeSidesByRule(mergeDeviceDocumentEntries(rest, apart), context);
+    const apart = setFormerTalliesApart(lost, entry.history, context);
+    return resolveDeviceConflict(mergeDeviceDocumentEntries(rest, apart), context);
   }
   const parents = parentsOfRetry(rest, base);
   const again =
     path && parents[0] === base
       ? applyDeviceEdit(reinstateRefusedEdit(rest, refused), { ...refused, parents: [rev] }, context)
       : applyDeviceEdit(rest, { ...refused, parents }, context);
-  return mergeSidesByRule(again.entry, context);
+  return resolveDeviceConflict(again.entry, context);
 }
 
 /** A node refuses an edit from before the history that it keeps of a deleted document, so such an edit follows the deletion. */

@@ -15,6 +15,7 @@ import type { KnownWrite } from '../../../core/document/merge/edit-field-version
 import { encodeFieldVersions, initialFieldVersions } from '../../../core/document/merge/field-versions.ts';
 import { fieldVersionsForLocalEdit } from '../../../core/document/merge/recorded-field-versions.ts';
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
+import { fieldNamesOfPath, hashOfFieldValue, writableFieldsOf } from './changed-fields.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,
@@ -24,7 +25,6 @@ import {
 } from './document-entry.ts';
 import type { DeviceEdit } from './edits.ts';
 import { deviceHistoryReaderOf } from './history-reader.ts';
-import { hashOfFieldValue, writableFieldsOf } from './own-edits.ts';
 
 /** Gives field versions to the unsent sides that have such fields. The revisions stay as they are, so a node may have them already. */
 export function recordReturnedValues(entry: DeviceDocumentEntry, context: DeviceWriteContext): DeviceDocumentEntry {
@@ -72,7 +72,7 @@ function ownWritesIn(
   const fields = base && writableFieldsOf(base);
   return (entry.ownWrites ?? []).flatMap(([text, { after, before, rev }]) => {
     if (!own.has(rev)) return [];
-    const path: string[] = JSON.parse(`[${text}]`);
+    const path = fieldNamesOfPath(text);
     const first = path.reduce(ownFieldIfJsonObject, fields);
     // Only a base that was created here may be gone. The own writes then began with it.
     const hasReturned = after === (base ? hashOfFieldValue(first, context) : before);

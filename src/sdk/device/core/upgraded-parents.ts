@@ -12,15 +12,15 @@
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import { findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
 import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
-import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
+import { parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceWriteContext,
   findRevisionInDeviceEntry,
   recordsFieldVersions,
 } from './document-entry.ts';
-import { upgraded } from './draft-saves.ts';
 import { applyDeviceEdit, canonicalDocumentBodyOf, type DeviceEdit, type DeviceEditResult } from './edits.ts';
+import { unrounded } from './save-merge.ts';
 
 /** The entry with the upgrades of the edit's parents, and the edit that follows those. */
 export function withUpgradedParents(
@@ -65,4 +65,8 @@ function upgradeOf(
   // Another device's edit has brought the revision without its content.
   const version = findRevisionInDeviceEntry(applyTo({ ...entry, history: revision }).entry, made.rev)!;
   return { ...made, entry: { ...entry, versions: [...entry.versions, version] } };
+}
+
+export function upgraded(id: string, side: SyncedRevision, { upgradedBodyOf }: DeviceWriteContext): SyncedRevision {
+  return upgradedBodyOf ? { ...side, body: unrounded(upgradedBodyOf(id, side), side.body) } : side;
 }

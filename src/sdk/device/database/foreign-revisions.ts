@@ -2,7 +2,8 @@
 
 import { parseRevision, type RevisionId } from '../../../core/document/graph/revision.ts';
 import { invalidCallError } from '../../client/client-errors.ts';
-import { type DeviceDocumentEntry, mergeSidesByRule } from '../core/document-entry.ts';
+import { resolveDeviceConflict } from '../core/conflict-resolution.ts';
+import type { DeviceDocumentEntry } from '../core/document-entry.ts';
 import { mergeDeviceDocumentEntries } from '../core/pulled-documents.ts';
 import type { ForeignRevision } from '../ports/device-types.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
@@ -40,6 +41,6 @@ export async function importPouchDbRevisions(
       changed.set(other.id, mergeDeviceDocumentEntries(changed.get(other.id) ?? pages.entry(other.id), other));
     // No feed tells of an old deletion of these documents, so the device asks for it.
     const entries = [...changed.values()].map((entry) => (entry.cut ? { ...entry, isStale: true } : entry));
-    return { entries: entries.map((entry) => mergeSidesByRule(entry, context)) };
+    return { entries: entries.map((entry) => resolveDeviceConflict(entry, context)) };
   });
 }

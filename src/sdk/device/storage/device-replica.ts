@@ -4,6 +4,7 @@
  * change is decided on old data.
  */
 
+import { FieldWriteIdAllocator } from '../../../core/document/merge/edit-field-versions.ts';
 import type { TextMergeFunctions } from '../../../core/document/text/text-merge-rule.ts';
 import { randomHex } from '../../client/ids/random-ids.ts';
 import { portableDigest128 } from '../../client/ids/sha256.ts';
@@ -14,7 +15,6 @@ import {
   hasUnsentOrRefusedEdits,
 } from '../core/document-entry.ts';
 import { applyDraftSaveToDeviceEntry, type DraftSave } from '../core/draft-saves.ts';
-import { createFieldMerger } from '../core/field-merger.ts';
 import {
   type DevicePageWriteWithEntries,
   type DeviceReplicaChange,
@@ -24,6 +24,7 @@ import {
 } from '../core/pages.ts';
 import { mergeDeviceDocumentEntries } from '../core/pulled-documents.ts';
 import type { RememberedSave, SaveCall } from '../core/repeated-saves.ts';
+import { applySaveCall } from '../core/repeated-saves.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
 import {
   type DevicePageScanOptions,
@@ -66,7 +67,7 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
   lost: StorageLostError | undefined;
   #lastChange: Promise<unknown> = Promise.resolve();
   #nextCatchUp: Promise<void> | undefined;
-  readonly #merger = createFieldMerger(randomHex(16));
+  readonly #runs = new FieldWriteIdAllocator(randomHex(16));
   readonly #saves = new Map<string, readonly RememberedSave[]>();
   #textRule: TextMergeFunctions | undefined;
   #changed: string[] = [];
@@ -140,7 +141,7 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
     const { remembered, ...saved } = await this.changeEntry(id, (entry, context) => {
       const result =
         'reader' in saving
-          ? context.merger.save(entry, saving, this.#saves.get(id) ?? [], context)
+          ? applySaveCall(entry, saving, this.#saves.get(id) ?? [], context)
           : { ...applyDraftSaveToDeviceEntry(entry, saving, context), remembered: undefined };
       check?.(entry, result.version);
       return result;
@@ -188,7 +189,7 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
       user: user ?? (author?.() || undefined),
       ms: Date.now(),
       writer: randomHex(8),
-      merger: this.#merger,
+      runs: this.#runs,
       isTimed,
     };
   }

@@ -2,6 +2,7 @@
 
 import { hasUnsentOrRefusedEdits } from '../core/document-entry.ts';
 import { mergeDeviceDocumentEntries } from '../core/pulled-documents.ts';
+import { recordReturnedValues } from '../core/returned-values.ts';
 import type { DeviceStorage } from '../ports/storage.ts';
 import { attachmentHashesOf } from './attachment-store.ts';
 import type { DeviceReplica } from './device-replica.ts';
@@ -43,7 +44,7 @@ export async function transferAnonymousEdits({ from, to }: Record<'from' | 'to',
   if (entries.length > 0)
     await to.change((pages, context) => ({
       entries: entries.map((entry) =>
-        mergeDeviceDocumentEntries(pages.entry(entry.id), context.merger.recordReturned(entry, context)),
+        mergeDeviceDocumentEntries(pages.entry(entry.id), recordReturnedValues(entry, context)),
       ),
     }));
   const handed = new Set(entries);
