@@ -8,9 +8,7 @@
  * A draft saves several times a second. Each save replaces the one before it until that is offered to a node, so an hour of
  * typing without a network makes one revision.
  *
- * Counters and sets take the difference between the seen and the wanted value. A save that changes nothing writes nothing, unless it
- * undoes a deletion: it names no field, or the deletion is the person's own. A save of a deleted document goes on from the last
- * version that the tab has had of it.
+ * Counters and sets take the difference between the seen and the wanted value. `SaveOutcome` lists all cases.
  */
 
 import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
@@ -93,11 +91,12 @@ function plainBody(body = '{}'): string {
   return canonicalDocumentBodyOf({ ...JSON.parse(body), yjs: undefined });
 }
 
+/** A save from a refused edit takes that edit's place, and so has its changes too. */
 function applySave(entry: DeviceDocumentEntry, saving: DraftSave, context: DeviceWriteContext): Saved {
   const refused = entry.refused?.find(({ rev }) => rev === saving.rev);
   if (!refused || lastSaveIn(entry, saving)) return applyToDocument(entry, saving, context);
   const { attachments, base, body, path } = refused;
-  const flagged = entry.refused!.map((each) => (each === refused ? { ...each, isContinued: true } : each));
+  const flagged = entry.refused?.map((each) => (each === refused ? { ...each, isContinued: true } : each));
   // The save of a refused edit with a path follows that edit, and not its base.
   if (path && entry.history.includes(base ?? '')) {
     const saved = applyToDocument({ ...reinstateRefusedEdit(entry, refused), refused: [] }, saving, context);
@@ -121,45 +120,130 @@ function lastSaveIn({ history }: DeviceDocumentEntry, { earlier }: DraftSave): D
   return earlier && (!history || history.includes(earlier.version.rev)) ? earlier.version : undefined;
 }
 
+/** Where a save goes. The *present* version is the live leaf that descends from the one that the person saw. */
+type SaveOutcome =
+  /** The save changes nothing, or the present version has its changes already. */
+  | { readonly kind: 'unchanged'; readonly rev: RevisionId }
+  /** The usual case: the changes fit into the present version. */
+  | { readonly kind: 'follows_present'; readonly edit: DeviceEdit }
+  /** They fit, and the present version is a save of the same draft that was not offered to a node. */
+  | { readonly kind: 'replaces_present'; readonly edit: DeviceEdit; readonly present: SyncedRevision }
+  /** The document is deleted, and the save brings it back. */
+  | { readonly kind: 'follows_deletion'; readonly parents: readonly RevisionId[] }
+  /**
+   * The changes clash with the present version, or the document has left the replica. They fit into a version that the tab
+   * remembers: the person's last save, or the version on the screen.
+   */
+  | { readonly kind: 'follows_remembered'; readonly edit: DeviceEdit; readonly remembered: SyncedRevision }
+  /** The changes fit nowhere, and make a conflict with the present version. A new document begins in this way, too. */
+  | { readonly kind: 'follows_seen'; readonly present: SyncedRevision | undefined };
+
 function applyToDocument(entry: DeviceDocumentEntry, saving: DraftSave, context: DeviceWriteContext): Saved {
-  const { earlier, isClash, named, rev, seen, shown, step, wanted } = saving;
-  const draft = step?.[0];
+  const outcome = outcomeOfSave(entry, saving, context);
+  switch (outcome.kind) {
+    case 'unchanged':
+      return { entry, rev: outcome.rev };
+    case 'follows_present':
+      return applyOwnEdit(entry, outcome.edit, context);
+    case 'replaces_present':
+      return replace(entry, outcome.edit, outcome.present, context);
+    case 'follows_deletion':
+      return applyOwnEdit(entry, { ...revivedContent(entry, saving, context), parents: outcome.parents }, context);
+    case 'follows_remembered':
+      return applyOwnEdit({ ...entry, versions: [...entry.versions, outcome.remembered] }, outcome.edit, context);
+    case 'follows_seen':
+      return applyOwnEdit(entry, editOfSeen(entry, outcome.present, saving, context), context);
+  }
+}
+
+function outcomeOfSave(entry: DeviceDocumentEntry, saving: DraftSave, context: DeviceWriteContext): SaveOutcome {
+  const { isClash, rev } = saving;
   const last = lastSaveIn(entry, saving);
-  const side = findDescendantLeaf(entry, last?.rev ?? rev);
+  const present = findDescendantLeaf(entry, last?.rev ?? rev);
+  const edit = present && !isClash && editOf(entry, present, saving, context);
+  if (edit) {
+    if (edit.body === present.body) return { kind: 'unchanged', rev: present.rev };
+    return edit.draft && present.draft === edit.draft
+      ? { kind: 'replaces_present', edit, present }
+      : { kind: 'follows_present', edit };
+  }
+  if (rev && !asksForWrite(entry, saving)) return { kind: 'unchanged', rev };
   const deletion = deletionOf(entry);
-  const editOf = (parent: SyncedRevision): DeviceEdit | undefined => {
-    const present = upgraded(entry.id, parent, context).body;
-    const known = deletion
-      ? seenWithOverwrittenValues(present, saving, context)
-      : present !== seen && seenWithOwnValues(entry, present, saving, context);
-    const body = mergedInto(present, { seen: known || seen, wanted }, context);
-    return body === undefined ? body : { parents: [parent.rev], body, attachments: parent.attachments, draft };
-  };
-  const next = side && !isClash && editOf(side);
-  if (next) {
-    if (next.body === side.body) return { entry, rev: side.rev };
-    return draft && side.draft === draft ? replace(entry, next, side, context) : applyOwnEdit(entry, next, context);
+  if (deletion) return { kind: 'follows_deletion', parents: deletion };
+  const remembered = last ?? shownIfGone(entry, saving);
+  const branch = remembered && editOf(entry, remembered, saving, context);
+  return branch ? { kind: 'follows_remembered', edit: branch, remembered } : { kind: 'follows_seen', present };
+}
+
+/** A call of `save` without changes still undoes a deletion, if it names no field or the deletion is the person's own. */
+function asksForWrite(entry: DeviceDocumentEntry, { isClash, named, seen, wanted }: DraftSave): boolean {
+  if (seen !== wanted || isClash) return true;
+  const deletion = deletionOf(entry);
+  if (!deletion || !named) return false;
+  return named.length === 0 || findRevisionInDeviceEntry(entry, deletion[0])?.isOwn === true;
+}
+
+function shownIfGone({ history }: DeviceDocumentEntry, { rev, shown }: DraftSave): SyncedRevision | undefined {
+  return !history && shown?.rev === rev ? shown : undefined;
+}
+
+/** The save as an edit of `parent`. Undefined when their changes clash. */
+function editOf(
+  entry: DeviceDocumentEntry,
+  parent: SyncedRevision,
+  saving: DraftSave,
+  context: DeviceWriteContext,
+): DeviceEdit | undefined {
+  const stored = upgraded(entry.id, parent, context).body;
+  const seen = stored === saving.seen ? stored : seenWithOwnValues(entry, stored, saving, context);
+  const body = mergedInto(stored, { seen, wanted: saving.wanted }, context);
+  if (body === undefined) return undefined;
+  return { parents: [parent.rev], body, attachments: parent.attachments, draft: saving.step?.[0] };
+}
+
+/** The save is written over the last version before the deletion, so that the changes of others in that version come back too. */
+function revivedContent(
+  entry: DeviceDocumentEntry,
+  saving: DraftSave,
+  context: DeviceWriteContext,
+): Omit<DeviceEdit, 'parents'> {
+  const { rev, shown, step, wanted } = saving;
+  const draft = step?.[0];
+  const last = versionBeforeDeletion(entry, saving, context);
+  if (last) {
+    const stored = upgraded(entry.id, last, context).body;
+    const body = mergedInto(stored, { seen: seenWithOverwrittenValues(stored, saving, context), wanted }, context);
+    if (body !== undefined) return { body, attachments: last.attachments, draft };
   }
-  const isUndo = deletion && named && (named.length === 0 || findRevisionInDeviceEntry(entry, deletion[0])?.isOwn);
-  if (seen === wanted && rev && !isUndo && !isClash) return { entry, rev };
-  if (deletion) {
-    const before = rev && context.deleted?.get(entry.id);
-    const live = before && findDescendantLeaf(before, last?.rev ?? rev);
-    // The document may have been purged and written anew since, or have come back while this tab was frozen.
-    const isLast = live && entry.history.includes(live.rev) && generationOf(live.rev) >= generationOf(rev!);
-    const attachments = rev && entry.beforeDeletion?.attachments;
-    const edit = (isLast && editOf(live)) || { body: unrounded(wanted, shown?.body), attachments, draft };
-    return applyOwnEdit(entry, { ...edit, parents: deletion }, context);
-  }
-  const parent = last ?? (entry.history || shown?.rev !== rev ? undefined : shown);
-  const branch = parent && editOf(parent);
-  if (branch) return applyOwnEdit({ ...entry, versions: [...entry.versions, parent] }, branch, context);
-  const source = findRevisionInDeviceEntry(entry, rev) ?? side;
+  return { body: unrounded(wanted, shown?.body), attachments: rev && entry.beforeDeletion?.attachments, draft };
+}
+
+function versionBeforeDeletion(
+  entry: DeviceDocumentEntry,
+  saving: DraftSave,
+  { deleted }: DeviceWriteContext,
+): SyncedRevision | undefined {
+  const { rev } = saving;
+  const before = deleted?.get(entry.id);
+  if (!rev || !before) return undefined;
+  const live = findDescendantLeaf(before, lastSaveIn(entry, saving)?.rev ?? rev);
+  // The document may have been purged and written anew since, or have come back while this tab was frozen.
+  return live && entry.history.includes(live.rev) && generationOf(live.rev) >= generationOf(rev) ? live : undefined;
+}
+
+function editOfSeen(
+  entry: DeviceDocumentEntry,
+  present: SyncedRevision | undefined,
+  saving: DraftSave,
+  context: DeviceWriteContext,
+): DeviceEdit {
+  const { earlier, rev, seen, step, wanted } = saving;
+  const source = findRevisionInDeviceEntry(entry, rev) ?? present;
   // A merge adds up the changes of counters, sets and texts. So the branch leaves out those that the earlier saves have.
-  const first = last && recordsFieldVersions(context) && earlier?.first;
+  const first = lastSaveIn(entry, saving) && recordsFieldVersions(context) && earlier?.first;
   const rest = first && mergedInto(first, { seen: withValuesOf(seen, first, context), wanted }, context);
   const body = unrounded(rest || wanted, source?.body);
-  return applyOwnEdit(entry, { parents: rev ? [rev] : [], body, attachments: source?.attachments, draft }, context);
+  return { parents: rev ? [rev] : [], body, attachments: source?.attachments, draft: step?.[0] };
 }
 
 function replace(

@@ -8,6 +8,7 @@
  * its last one. A page that is half outdated, or small and the last one, moves its entries into the new page and goes.
  */
 
+import { assert } from '../../../core/errors/errors.ts';
 import { removedSyncedDocument, type SyncResponseFirstLine } from '../../../core/sync/synced-document.ts';
 import { type DeviceDocumentEntry, hasUnsentOrRefusedEdits, unknownPastCut } from './document-entry.ts';
 
@@ -22,7 +23,7 @@ export interface DeviceSyncMetadata
   readonly isFilled?: boolean;
   /** The JSON of each selector of the last complete pull. An empty text stands for all documents. Older releases store none. */
   readonly selectors?: readonly string[] | undefined;
-  /** In a first sync: the sequence at its beginning. */
+  /** During a refill, which is a pull from the first document on: the sequence at its beginning. */
   readonly refillsFrom?: number | undefined;
   /** Counts the occasions on which the node may have lost revisions; see lost-revisions.ts. */
   readonly comparison?: number | undefined;
@@ -143,6 +144,11 @@ export class DeviceReplicaPageIndex {
     }
     return [...left].filter(([{ size }, count]) => 2 * count <= size).map(([{ number }]) => number);
   }
+}
+
+export function sequenceOfStoredEntry({ sequence }: DeviceDocumentEntry): number {
+  assert(sequence !== undefined, 'each entry of a page has a sequence');
+  return sequence;
 }
 
 export function estimateDeviceEntryLength({ history, id, versions }: DeviceDocumentEntry): number {

@@ -1,4 +1,11 @@
-/** Turns a batch of documents that a browser replica has pulled from a node into one local write, for pulling.ts. */
+/**
+ * Turns a batch of documents that a device has pulled from a node into one local write, for sync/pulling.ts. It takes three steps:
+ * it adapts the entries to news about the database, joins the documents, and after the last batch looks for those that did not come.
+ *
+ * A pull has the documents that the device has asked for by id, and then those of the node's changes feed. Only an answer by id has
+ * the whole history, and tells why something is missing. So wherever the feed leaves a doubt, the entry becomes *stale*, and the next
+ * pull asks for it. A *refill* is a pull that begins at the first document. lost-revisions.ts explains *comparisons*.
+ */
 
 import { findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
 import {
@@ -22,6 +29,7 @@ import {
 import { setFormerTalliesApart } from './former-tallies.ts';
 import { reconcileLostRevisions } from './lost-revisions.ts';
 import type { DeviceReplicaChange, DeviceReplicaPageIndex, DeviceSyncMetadata } from './pages.ts';
+import { sequenceOfStoredEntry } from './pages.ts';
 import { completePartialEntry } from './partial-entries.ts';
 import { applyPulledDocument } from './pulled-documents.ts';
 import type { DocumentPushOffer } from './push-offers.ts';
@@ -37,6 +45,7 @@ export interface PulledDocumentBatch
   readonly asked: number;
   /** No pull has come to its end since the tab was opened or the connection broke. */
   readonly isResumed: boolean;
+  /** People share the database, and may create it again under its name. */
   readonly isShared?: boolean;
   /** All offers of edits were recorded; see unruled-edits.ts. */
   readonly mayRedo?: boolean;
@@ -57,77 +66,186 @@ export function fieldRulesFromPull(
   return { fields, clockOffsetMs: fields && Math.min(Math.max(clockOffsetMs, nowMs - answeredMs), nowMs - askedMs) };
 }
 
+/** A batch, and what its first line means for this replica. */
+interface Pull extends PulledDocumentBatch, Pick<DeviceSyncMetadata, 'comparison' | 'refillsFrom' | 'takenFrom'> {
+  /** The database was deleted and created again. */
+  readonly isAnotherDatabase: boolean;
+}
+
+/** The entries that one batch has changed so far, by id. */
+type ChangedEntries = Map<string, DeviceDocumentEntry>;
+
 /** Undefined when nothing changes. */
 export function replicaChangeFromPull(
   pages: DeviceReplicaPageIndex,
-  pulled: PulledDocumentBatch,
+  batch: PulledDocumentBatch,
   context: DeviceWriteContext,
 ): DeviceReplicaChange | undefined {
-  const { anew, asked, clockOffsetMs, documents, end, fields, instance, isTimed, lag, position, purges, rule } = pulled;
   const { facts } = pages;
-  const isPartial = facts.isPartial ?? pulled.isPartial;
-  const isAnother = (facts.instance ?? instance) !== instance;
-  const mayLack = pulled.rewound || pulled.doubted || isAnother;
-  const comparison = mayLack ? (facts.comparison ?? 0) + 1 : facts.comparison;
-  const refillsFrom = anew || mayLack ? facts.sequence : facts.refillsFrom;
-  const changed = new Map<string, DeviceDocumentEntry>();
-  // A new shared database of the same name may have other readers. So nothing of the old one goes there unasked.
-  for (const [id, entry] of isAnother && pulled.isShared ? pages.entries : []) {
-    const unsent = neverAcknowledgedRevisions(entry);
-    const versions = entry.versions.map((each) => ({ ...each, isOwn: unsent?.includes(each.rev) }));
-    changed.set(id, { ...entry, unsent, versions });
-  }
-  const mayBeUnrecorded = pulled.isResumed || rule !== facts.rule;
-  for (const [id, stored] of recordsFieldVersions(context) ? pages.pending : []) {
-    const entry = changed.get(id) ?? stored;
-    const ruled =
-      (pulled.mayRedo && redoUnruledEdits(entry, context)) ||
-      (mayBeUnrecorded ? recordReturnedValues(entry, context) : entry);
-    if (ruled !== entry) changed.set(id, ruled);
-  }
-  for (const [id, stored] of isAnother && fields ? pages.entries : []) {
-    const entry = changed.get(id) ?? stored;
-    if (entry.history) changed.set(id, { ...entry, cut: entry.cut || 1, isStale: true, isFormer: true });
-  }
-  // A node may know these unsent revisions as the past of a deletion, which would then never come.
-  for (const [id, entry] of isPartial === facts.isPartial ? [] : pages.pending)
-    changed.set(id, { cut: 1, ...(changed.get(id) ?? entry), isStale: true });
-  // No feed tells of the purge of a document that is deleted or outside the selector. A draft that cares asks again.
-  for (const [id, entry] of purges === facts.purges ? [] : pages.entries)
-    if (entry.isGoneAtNode === false) changed.set(id, { ...(changed.get(id) ?? entry), isGoneAtNode: undefined });
-  for (const [at, document] of documents.entries()) {
-    const before = changed.get(document.id) ?? pages.entry(document.id);
-    // A node that lags cannot tell that a version is lost, so the entry stays stale.
-    if (lag && at < asked && !document.history) continue;
-    const entry =
-      at < asked && !lag
-        ? applyRequestedDocument(completePartialEntry(before, document, context), document, comparison, context)
-        : before.cut && (before.history || lag)
-          ? { ...before, isStale: true }
-          : applyFeedDocument({ ...before, cut: undefined }, document, comparison, context);
-    if (isDeviceEntryChanged(before, entry, refillsFrom !== undefined)) changed.set(entry.id, entry);
-  }
-  const takenFrom = pulled.isResumed ? facts.takenFrom : undefined;
-  if (end === 'all' && (refillsFrom || takenFrom !== undefined))
-    for (const [id, stored] of pages.entries) {
-      const entry = changed.get(id) ?? stored;
-      if (!entry.history) continue;
-      const isLeftOver = entry === stored && stored.sequence! <= refillsFrom!;
-      const isUnproven = stored.sequence! > takenFrom! && entry.versions.some(({ isOwn }) => isOwn);
-      if (isUnproven || (refillsFrom && entry.comparison !== comparison))
-        changed.set(id, flagDeviceEntryUnconfirmed(entry));
-      else if (isLeftOver)
-        changed.set(id, hasUnsentRevisions(entry) ? { ...entry, isStale: true } : clearDeviceEntryRevisions(entry));
-    }
-  const selectors = end === 'all' ? pulled.selectors : facts.selectors;
+  const pull = assessPull(facts, batch);
+  const changed = adaptToDatabase(pages, pull, context);
+  joinDocuments(changed, pages, pull, context);
+  if (pull.end === 'all') finishPull(changed, pages, pull);
+
+  const { clockOffsetMs, comparison, end, fields, instance, isPartial, isTimed, position, purges, refillsFrom, rule } =
+    pull;
+  const selectors = end === 'all' ? pull.selectors : facts.selectors;
   const told = { clockOffsetMs, fields, isTimed, position, purges, rule, selectors };
   const progress = end === 'all' ? { isFilled: true, refillsFrom: undefined, takenFrom: undefined } : { refillsFrom };
   const isSame = JSON.stringify({ ...facts, ...told, ...progress, takenFrom: undefined }) === JSON.stringify(facts);
   if (changed.size === 0 && isSame) return undefined;
+  return { entries: [...changed.values()], facts: { ...told, instance, isPartial, comparison, ...progress } };
+}
+
+function assessPull(facts: DeviceSyncMetadata, batch: PulledDocumentBatch): Pull {
+  const isAnotherDatabase = facts.instance !== undefined && facts.instance !== batch.instance;
+  const mayLackRevisions = batch.rewound || batch.doubted || isAnotherDatabase;
   return {
-    entries: [...changed.values()],
-    facts: { ...told, instance, isPartial, comparison, ...progress },
+    ...batch,
+    isAnotherDatabase,
+    isPartial: facts.isPartial ?? batch.isPartial,
+    comparison: mayLackRevisions ? (facts.comparison ?? 0) + 1 : facts.comparison,
+    refillsFrom: batch.anew || mayLackRevisions ? facts.sequence : facts.refillsFrom,
+    // A node can have lost an acknowledged edit only while the connection was broken.
+    takenFrom: batch.isResumed ? facts.takenFrom : undefined,
   };
+}
+
+function adaptToDatabase(
+  { entries, facts, pending }: DeviceReplicaPageIndex,
+  pull: Pull,
+  context: DeviceWriteContext,
+): ChangedEntries {
+  const changed: ChangedEntries = new Map();
+  const adapt = (some: typeof entries, change: (entry: DeviceDocumentEntry) => DeviceDocumentEntry) => {
+    for (const [id, stored] of some) {
+      const next = change(changed.get(id) ?? stored);
+      if (next !== stored) changed.set(id, next);
+    }
+  };
+  const withPresentRules = (entry: DeviceDocumentEntry) => {
+    const redone = pull.mayRedo ? redoUnruledEdits(entry, context) : undefined;
+    const mayLackFieldVersions = pull.isResumed || pull.rule !== facts.rule;
+    return redone ?? (mayLackFieldVersions ? recordReturnedValues(entry, context) : entry);
+  };
+  if (pull.isAnotherDatabase && pull.isShared) adapt(entries, disownAcknowledgedRevisions);
+  if (recordsFieldVersions(context)) adapt(pending, withPresentRules);
+  if (pull.isAnotherDatabase && pull.fields) adapt(entries, flagAsFormer);
+  if (pull.isPartial !== facts.isPartial) adapt(pending, flagAsPartial);
+  if (pull.purges !== facts.purges) adapt(entries, forgetThatNodeHasIt);
+  return changed;
+}
+
+/** A new shared database of the same name may have other readers. So nothing of the old one goes there unasked. */
+function disownAcknowledgedRevisions(entry: DeviceDocumentEntry): DeviceDocumentEntry {
+  const unsent = neverAcknowledgedRevisions(entry);
+  return { ...entry, unsent, versions: entry.versions.map((each) => ({ ...each, isOwn: unsent?.includes(each.rev) })) };
+}
+
+/** The new database may have a copy of the document, to which its counters must not be added; see former-tallies.ts. */
+function flagAsFormer(entry: DeviceDocumentEntry): DeviceDocumentEntry {
+  return entry.history ? { ...entry, cut: entry.cut || 1, isStale: true, isFormer: true } : entry;
+}
+
+/** The feed leaves deleted documents out. A node may know unsent revisions as the past of a deletion, which would then never come. */
+function flagAsPartial(entry: DeviceDocumentEntry): DeviceDocumentEntry {
+  return { cut: 1, ...entry, isStale: true };
+}
+
+/** No feed tells of the purge of a document that is deleted or outside the selector. A draft that cares asks again. */
+function forgetThatNodeHasIt(entry: DeviceDocumentEntry): DeviceDocumentEntry {
+  return entry.isGoneAtNode === false ? { ...entry, isGoneAtNode: undefined } : entry;
+}
+
+function joinDocuments(
+  changed: ChangedEntries,
+  pages: DeviceReplicaPageIndex,
+  pull: Pull,
+  context: DeviceWriteContext,
+) {
+  const { asked, comparison, documents, lag, refillsFrom } = pull;
+  for (const [at, document] of documents.entries()) {
+    const before = changed.get(document.id) ?? pages.entry(document.id);
+    let entry: DeviceDocumentEntry;
+    switch (outcomeOfDocument(before, document, { wasAsked: at < asked, nodeLags: Boolean(lag) })) {
+      case 'ignore':
+        continue;
+      case 'reconcile':
+        entry = applyRequestedDocument(completePartialEntry(before, document, context), document, comparison, context);
+        break;
+      case 'ask_by_id':
+        entry = { ...before, isStale: true };
+        break;
+      case 'join':
+        entry = applyFeedDocument({ ...before, cut: undefined }, document, comparison, context);
+    }
+    if (isDeviceEntryChanged(before, entry, refillsFrom !== undefined)) changed.set(entry.id, entry);
+  }
+}
+
+type DocumentOutcome =
+  /** A node that is up to date has answered by id. Only this answer can show that the node has lost a revision. */
+  | 'reconcile'
+  /** A node that lags lacks the document. That proves nothing, so the entry stays stale. */
+  | 'ignore'
+  /** The entry lacks a part of its history, so an ancestor could pass for a side (invariant 2 of partial-entries.ts). */
+  | 'ask_by_id'
+  /** The usual case: the entry gets the node's revisions beside its own. */
+  | 'join';
+
+function outcomeOfDocument(
+  entry: DeviceDocumentEntry,
+  document: SyncedDocument,
+  { nodeLags, wasAsked }: { readonly wasAsked: boolean; readonly nodeLags: boolean },
+): DocumentOutcome {
+  if (wasAsked && !nodeLags) return 'reconcile';
+  if (wasAsked && !document.history) return 'ignore';
+  return entry.cut && (entry.history || nodeLags) ? 'ask_by_id' : 'join';
+}
+
+function finishPull(changed: ChangedEntries, pages: DeviceReplicaPageIndex, pull: Pull): void {
+  // A refill from the sequence 0 has found the replica empty.
+  if (!pull.refillsFrom && pull.takenFrom === undefined) return;
+  for (const [id, stored] of pages.entries) {
+    const entry = changed.get(id) ?? stored;
+    switch (outcomeAtEnd({ entry, stored }, pull)) {
+      case 'keep':
+        break;
+      case 'doubt':
+        changed.set(id, flagDeviceEntryUnconfirmed(entry));
+        break;
+      case 'ask_after_push':
+        changed.set(id, { ...entry, isStale: true });
+        break;
+      case 'forget':
+        changed.set(id, clearDeviceEntryRevisions(entry));
+    }
+  }
+}
+
+type EndOutcome =
+  | 'keep'
+  /** The node may have lost one of its revisions. The device keeps them all, and asks by id. */
+  | 'doubt'
+  /** The refill has not brought the document, so it is deleted, purged or outside the selector. */
+  | 'forget'
+  /** The device would forget the document, but has an unsent edit of it. */
+  | 'ask_after_push';
+
+/** `stored` is the entry as it was before this batch. */
+function outcomeAtEnd(
+  { entry, stored }: Record<'entry' | 'stored', DeviceDocumentEntry>,
+  { comparison, refillsFrom, takenFrom = Infinity }: Pull,
+): EndOutcome {
+  if (!entry.history) return 'keep';
+  const sequence = sequenceOfStoredEntry(stored);
+  const mayHaveUnshownEdit = sequence > takenFrom && entry.versions.some(({ isOwn }) => isOwn);
+  if (mayHaveUnshownEdit) return 'doubt';
+  if (!refillsFrom) return 'keep';
+  if (entry.comparison !== comparison) return 'doubt';
+  const wasWrittenInRefill = entry !== stored || sequence > refillsFrom;
+  if (wasWrittenInRefill) return 'keep';
+  return hasUnsentRevisions(entry) ? 'ask_after_push' : 'forget';
 }
 
 /** Undefined when batches have shown all offered revisions before the answer, so that the position covers them. */

@@ -8,7 +8,7 @@
  */
 
 import { type DeviceDocumentEntry, hasUnsentRevisions } from './document-entry.ts';
-import { estimateDeviceEntryLength } from './pages.ts';
+import { estimateDeviceEntryLength, sequenceOfStoredEntry } from './pages.ts';
 import type { DocumentPushOffer, PushRefusal } from './push-offers.ts';
 import { syncBackOffMs } from './sync-schedule.ts';
 
@@ -70,7 +70,7 @@ export class PushOutbox {
         rowsMax = Math.min(rowsMax, delay.rowsMax);
       }
     }
-    const oldestFirst = [...fresh.values()].sort((a, b) => a.sequence! - b.sequence!);
+    const oldestFirst = [...fresh.values()].sort((a, b) => sequenceOfStoredEntry(a) - sequenceOfStoredEntry(b));
     const large = oldestFirst.find((entry) => offerBytesOf(entry) > foregroundLengthMax);
     const foreground = oldestFirst.filter((entry) => offerBytesOf(entry) <= foregroundLengthMax);
     return [

@@ -56,46 +56,81 @@ export function applySaveCall(
   remembered: readonly RememberedSave[],
   context: DeviceWriteContext,
 ) {
-  const { history, refused, sides, unsent } = entry;
   const { named, rev } = saving;
+  const { earlier, own, reader } = savesOfRead(entry, saving, remembered);
+  const [latest] = own;
+  const known = latest?.first ?? bodyThatWasRead(entry, saving, context);
+  const first = known ?? saving.seen;
+  const seen = earlier?.wanted ?? first;
+  const given = withNamedFields(first, saving.wanted, named);
+  const call = { named, values: changedValues(first, given) };
+  const wanted = earlier ? addToEarlierSave(earlier, call, saving, context) : given;
+  // Without the revision, nobody can tell whether the program has changed `seen`, or somebody else the document.
+  const isClash = !known && given === first && differsFromPresent(entry, given, saving, context);
+
+  const before = latest ? withoutCorrectedRefusal(entry, latest, call) : entry;
+  const saved = applyDraftSaveToDeviceEntry(before, { ...saving, seen, wanted, earlier, isClash }, context);
+  const { version } = saved;
+  if (!version) return { ...saved, remembered };
+
+  const pathsBefore = unsentPathsOf(entry, earlier);
+  const unsentPaths = pathsBefore && [...new Set([...pathsBefore, ...changedValues(seen, wanted).keys()])];
+  const calls = new Map(earlier?.calls);
+  for (const path of call.values.keys()) calls.set(path, call);
+  // Of the earlier saves, one stays: the latest that a node has, and so cannot refuse any more.
+  const taken = own.find(({ version }) => entry.history.includes(version.rev) && !entry.unsent?.includes(version.rev));
+  const others = remembered.filter((each) => each === taken || !own.includes(each));
+  const made = { reader, rev, first, wanted, version, calls, unsentPaths };
+  return { ...saved, remembered: [made, ...others].slice(0, rememberedMax) };
+}
+
+/** Rule 2. `own` are the saves from the same read, and `earlier` is the latest of them that still counts. */
+function savesOfRead(entry: DeviceDocumentEntry, saving: SaveCall, remembered: readonly RememberedSave[]) {
+  const { history, refused, sides } = entry;
+  const { rev } = saving;
   const reader = saving.reader ?? remembered.find((each) => each.rev === rev)?.reader;
   const own = remembered.filter((each) => each.rev === rev && (each.reader ?? reader) === reader && (rev || sides));
   // A refused or discarded save has left the history. So has one that was made again under another id.
   const earlier = own.find(({ version }) =>
     history ? history.includes(presentRevisionOf(entry, version.rev)) : !refused?.length,
   );
-  const [latest] = own;
-  const read = saving.shown ?? findRevisionInDeviceEntry(entry, presentRevisionOf(entry, rev));
-  const known = latest?.first ?? (read && shownBodyOf(entry, read, context));
-  const first = known ?? saving.seen;
-  const seen = earlier?.wanted ?? first;
-  const given = withNamedFields(first, saving.wanted, named);
-  const call = { named, values: changedValues(first, given) };
-  const wanted = earlier ? addToEarlierSave(earlier, call, saving, context) : given;
+  return { reader, own, earlier };
+}
 
-  // Without the revision, nobody can tell whether the program has changed `seen`, or somebody else the document.
-  const side = !known && given === first && findDescendantLeaf(entry, rev);
+function bodyThatWasRead(entry: DeviceDocumentEntry, { rev, shown }: SaveCall, context: DeviceWriteContext) {
+  const read = shown ?? findRevisionInDeviceEntry(entry, presentRevisionOf(entry, rev));
+  return read && shownBodyOf(entry, read, context);
+}
+
+function differsFromPresent(
+  entry: DeviceDocumentEntry,
+  given: string,
+  { named, rev }: SaveCall,
+  context: DeviceWriteContext,
+): boolean {
+  const side = findDescendantLeaf(entry, rev);
   const present = side && shownBodyOf(entry, side, context);
-  const isClash = Boolean(present && withNamedFields(present, given, named) !== present);
+  return present !== undefined && withNamedFields(present, given, named) !== present;
+}
 
-  // A retry of a refused save that this one repeats would count its votes again.
-  const isCorrected = (path: string) =>
-    call.values.has(path) || (latest!.calls.has(path) && isRepeatedBy(latest!.calls.get(path)!, named, []));
-  const failed = refused?.find((each) => each.rev === latest?.version.rev && !each.history);
-  const before = failed && latest!.unsentPaths?.every(isCorrected) ? dismissRefusedEdit(entry, failed.rev) : entry;
-  const saved = applyDraftSaveToDeviceEntry(before, { ...saving, seen, wanted, earlier, isClash }, context);
-  const { version } = saved;
-  if (!version) return { ...saved, remembered };
+/** Dismisses the latest save if it was refused and this call writes all its fields anew. A retry would count its votes again. */
+function withoutCorrectedRefusal(
+  entry: DeviceDocumentEntry,
+  latest: RememberedSave,
+  call: GivenFields,
+): DeviceDocumentEntry {
+  const isCorrected = (path: string) => {
+    const former = latest.calls.get(path);
+    return call.values.has(path) || (former !== undefined && isRepeatedBy(former, call.named, []));
+  };
+  const failed = entry.refused?.find(({ history, rev }) => rev === latest.version.rev && !history);
+  return failed && latest.unsentPaths?.every(isCorrected) ? dismissRefusedEdit(entry, failed.rev) : entry;
+}
 
-  const pathsBefore = unsent?.length ? (unsent[0] === earlier?.version.rev ? earlier!.unsentPaths : undefined) : [];
-  const unsentPaths = pathsBefore && [...new Set([...pathsBefore, ...changedValues(seen, wanted).keys()])];
-  const calls = new Map(earlier?.calls);
-  for (const path of call.values.keys()) calls.set(path, call);
-  // Of the earlier saves, one stays: the latest that a node has, and so cannot refuse any more.
-  const taken = own.find((each) => history.includes(each.version.rev) && !unsent?.includes(each.version.rev));
-  const others = remembered.filter((each) => each === taken || !own.includes(each));
-  const made = { reader, rev, first, wanted, version, calls, unsentPaths };
-  return { ...saved, remembered: [made, ...others].slice(0, rememberedMax) };
+/** Undefined when the entry has other unsent edits than the saves of this read. */
+function unsentPathsOf({ unsent = [] }: DeviceDocumentEntry, earlier: RememberedSave | undefined) {
+  if (unsent.length === 0) return [];
+  return unsent[0] === earlier?.version.rev ? earlier?.unsentPaths : undefined;
 }
 
 function addToEarlierSave(
