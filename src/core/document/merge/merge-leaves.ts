@@ -16,6 +16,8 @@
  * 5. Where field versions are stored, one id stands for one set of writes, because a replica never fetches a revision that it has.
  */
 
+import { assert } from '../../errors/errors.ts';
+import type { AttachmentStub } from '../document.ts';
 import { type DigestFunction, generationOf, revisionGenerationMax } from '../graph/revision.ts';
 import { derivedTombstoneIdOf } from '../graph/tree-projection.ts';
 import { compareLeavesByWinnerRule } from '../graph/winner.ts';
@@ -46,6 +48,7 @@ import {
   type FieldVersionVector,
   mergedFieldsToDocument,
   parseRevisionBody,
+  type RevisionBodyAndAttachments,
 } from './field-versions.ts';
 import { ruledMergeSides } from './ruled-revisions.ts';
 import { formatTallies } from './tallied-fields.ts';
@@ -198,10 +201,16 @@ interface Goal {
   readonly borrowed: string | undefined;
   /** It is the first merge of a text on its branch (text/text-merge-flag.ts). */
   readonly isFlagged: boolean;
-  readonly isBehind: boolean;
-  /** Sides that get field versions of a new origin get them together, or the next merge could not compare them. */
-  readonly hasNewOrigin: boolean;
+  readonly state: SideState;
 }
+
+type SideState =
+  /** The side lacks a value, a count or a write of the others, and needs a new revision. */
+  | 'behind'
+  /** It gets a new revision if any side does. Sides get field versions of a new origin together, or no merge could compare them. */
+  | 'new_origin'
+  /** It gets a new revision only to absorb other leaves. */
+  | 'current';
 
 type Next = Omit<MultiParentRevision, 'parents' | 'revision'>;
 
@@ -222,50 +231,87 @@ function goalsOf(
   const options = { dropped, scope, times, sidesMax: updatedSidesMax };
   const joined = mergeDocumentsByField(sides, ownTexts, options);
   const talliesOf = (field: Pick<Side, 'vector'>) => (scope.hasTallies ? formatTallies(field.vector) : '');
-  // Of equal contents the one that was attached last counts, because somebody may have corrected its type.
-  const all = sides
-    .flatMap(({ leaf }) => leaf.attachments)
-    .sort((a, b) => (a.revpos || revisionGenerationMax) - (b.revpos || revisionGenerationMax));
-  const stubs = new Map(all.map((stub) => [stub.blob + stub.name, stub]));
+  const stubs = latestStubsOf(sides);
   // Borrowed field versions do not tell of their side's text.
   const areVersionsComplete = sides.every(
     ({ isTwin, vector }) => vector !== emptyVersionVector && !(isTwin && texts.length > 0),
   );
-  // Field versions alone are worth a revision only if they are kept, or each revision would call for another. Those of texts are not.
-  // Nor are field versions that the history has replaced under their own origin, as it does beside a leaf that cannot be compared.
-  const isKept = ({ vector, stored }: Side) => stored && (stored === vector || stored.origin !== vector.origin);
   // Under rules, the writes of sides that are not updated may be more than a vector keeps (crowded-heads.ts).
   const isCrowd = rules !== undefined && joined.length > updatedSidesMax;
-  const areVersionsWanted = sides.every(isKept) && new Set(ownTexts).size === 1 && !isCrowd;
+  // Field versions alone are worth a revision only if they are kept, or each revision would call for another. Those of texts are not.
+  const areVersionsWanted = sides.every(keepsFieldVersions) && new Set(ownTexts).size === 1 && !isCrowd;
   // Traced field versions depend on the history that a replica knows, and the id of a merge must not.
   const areStored = sides.every(({ vector, stored }) => stored === vector);
+  const isContested = joined.length > 1;
   return joined.map((result, rank) => {
     const [side, ...others] = result.indexes.map((at) => sides[at]!) as [Side, ...Side[]];
-    const { leaf, stored } = side;
-    const isUpdated = rank < updatedSidesMax;
-    const { _attachments, ...fields } = mergedFieldsToDocument(result.value as JsonObject);
-    const attachments = Object.entries(_attachments as Record<string, string>)
-      .sort(([a], [b]) => (a < b ? -1 : 1))
-      .map(([name, blob]) => stubs.get(blob + name)!);
-    const body = new TextEncoder().encode(canonicalStoredJson({ ...fields, ...texts[result.indexes[0]!] }));
+    const { leaf } = side;
     const vector = { ...result.vector, origin: side.vector.origin };
     const fieldVersions = areVersionsComplete
       ? encodeFieldVersions(rules ? withWriteTimes(withFewHeads(vector, times, digest), times) : vector)
       : undefined;
-    const stamp = joined.length > 1 ? leaf.stamp : latestStamp(sides);
-    const next = { deleted: false, body, attachments, marks: fieldVersions, stamp };
-    const lacksVersions = () =>
-      areVersionsWanted && fieldVersions !== undefined && !!findUnseenFieldWrites([side], result);
+    const content = contentOf(result, texts[result.indexes[0]!], stubs);
+    const next = {
+      deleted: false,
+      ...content,
+      marks: fieldVersions,
+      stamp: isContested ? leaf.stamp : latestStamp(sides),
+    };
     const tallies = fieldVersions === undefined || talliesOf(result) === talliesOf(side) ? '' : talliesOf(result);
-    const isBehind = isUpdated && (!hasSameContent(leaf, next) || tallies !== '' || lacksVersions());
-    const hasNewOrigin = isUpdated && (stored === undefined || stored.origin !== side.vector.origin);
     const writes =
-      fieldVersions && areStored && joined.length > 1 ? nameBorrowedWrites([side, ...others], result, options) : '';
-    const borrowed = (joined.length > 1 && writes + tallies) || undefined;
-    const isFlagged = takesFirstText(result.indexes[0]!);
-    const absorbed = others.map((other) => other.leaf);
-    return { leaf, absorbed, next, borrowed, isFlagged, isBehind, hasNewOrigin };
+      fieldVersions && areStored && isContested ? nameBorrowedWrites([side, ...others], result, options) : '';
+    return {
+      leaf,
+      next,
+      absorbed: others.map((other) => other.leaf),
+      borrowed: (isContested && writes + tallies) || undefined,
+      isFlagged: takesFirstText(result.indexes[0]!),
+      state: rank < updatedSidesMax ? stateOfSide(side, { areVersionsWanted, next, result, tallies }) : 'current',
+    };
   });
+}
+
+interface SideTarget {
+  readonly result: MergedConflictSide;
+  readonly next: Next;
+  /** Empty unless they differ from those of the side. */
+  readonly tallies: string;
+  readonly areVersionsWanted: boolean;
+}
+
+function stateOfSide(side: Side, { areVersionsWanted, next, result, tallies }: SideTarget): SideState {
+  if (!hasSameContent(side.leaf, next) || tallies !== '') return 'behind';
+  if (areVersionsWanted && next.marks !== undefined && findUnseenFieldWrites([side], result)) return 'behind';
+  return side.stored === undefined || side.stored.origin !== side.vector.origin ? 'new_origin' : 'current';
+}
+
+/** False when the history has replaced them under their own origin, as it does beside a leaf that cannot be compared. */
+function keepsFieldVersions({ stored, vector }: Side): boolean {
+  return stored !== undefined && (stored === vector || stored.origin !== vector.origin);
+}
+
+/** By content and name. Of equal contents the one that was attached last counts, because somebody may have corrected its type. */
+function latestStubsOf(sides: readonly Side[]): ReadonlyMap<string, AttachmentStub> {
+  const all = sides
+    .flatMap(({ leaf }) => leaf.attachments)
+    .sort((a, b) => (a.revpos || revisionGenerationMax) - (b.revpos || revisionGenerationMax));
+  return new Map(all.map((stub) => [stub.blob + stub.name, stub]));
+}
+
+function contentOf(
+  { value }: MergedConflictSide,
+  text: JsonObject | undefined,
+  stubs: ReadonlyMap<string, AttachmentStub>,
+): RevisionBodyAndAttachments {
+  const { _attachments, ...fields } = mergedFieldsToDocument(value as JsonObject);
+  const attachments = Object.entries(_attachments as Record<string, string>)
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([name, blob]) => {
+      const stub = stubs.get(blob + name);
+      assert(stub, 'each attachment of a merge comes from one of its sides');
+      return stub;
+    });
+  return { body: new TextEncoder().encode(canonicalStoredJson({ ...fields, ...text })), attachments };
 }
 
 /** Empty when the parents alone lead to the result. */
@@ -283,7 +329,7 @@ function resolutionOf(
 ): ConflictResolution {
   const staying = new Set(goals.map(({ leaf }) => leaf));
   const going = new Set(leaves.filter((leaf) => !staying.has(leaf)));
-  if (!goals.some(({ isBehind }) => isBehind) && (going.size === 0 || !joinsAllSides))
+  if (!goals.some(({ state }) => state === 'behind') && (going.size === 0 || !joinsAllSides))
     return going.size > 0 ? { kind: 'ended', revisions: [...going].map(({ revision }) => revision) } : { kind: 'kept' };
   const made = goals.map((goal, rank) => stepsTo(goal, history, rank > 0));
   const revisions = made.flat();
@@ -301,11 +347,11 @@ function resolutionOf(
  * device's merge by deriving its id from its content alone.
  */
 function stepsTo(
-  { borrowed, hasNewOrigin, isBehind, isFlagged, leaf, next, absorbed }: Goal,
+  { borrowed, isFlagged, leaf, next, absorbed, state }: Goal,
   history: DocumentHistoryReader,
   isLoser: boolean,
 ): MultiParentRevision[] {
-  if (!isBehind && !hasNewOrigin && absorbed.length === 0) return [];
+  if (state === 'current' && absorbed.length === 0) return [];
   if (!borrowed && !isFlagged) return [revisionOf([leaf, ...absorbed], next, history)!];
   const own = isFlagged ? digestWithTextMergeFlag(history.digest) : history.digest;
   const digest: DigestFunction =

@@ -12,6 +12,7 @@
  * The sender chooses only among accepted revisions. The base is computed here, so a false claim shows as a change of his own.
  */
 
+import { assert } from '../../errors/errors.ts';
 import type { RevisionPath } from '../document.ts';
 import { formatRevisionId, generationOf, type RevisionId } from '../graph/revision.ts';
 import { findRevisionGraphNode, isLeafRevision } from '../graph/revision-graph.ts';
@@ -59,9 +60,19 @@ export interface PushedRevision extends RevisionBodyAndAttachments {
   readonly detourResults: readonly (readonly [Detour['path'], DetourResult])[];
 }
 
-export interface PushedRevisionReview {
-  /** The revisions that it merges. Empty for an edit. */
+export type PushedRevisionReview = PushedMergeReview | PushedEditReview;
+
+/** The node has computed the same merge, so the sender has changed nothing himself. */
+interface PushedMergeReview {
+  readonly kind: 'merge';
   readonly merged: readonly ResolvableLeaf[];
+  /** Those of the node's merge, whatever the sender has sent. */
+  readonly fieldVersions: string | undefined;
+}
+
+export interface PushedEditReview {
+  readonly kind: 'edit';
+  /** Undefined when the revision has no `parent`. */
   readonly base: RevisionBodyAndAttachments | undefined;
   /** The sides that it ends although the rule would keep them, because they have contested values. */
   readonly overruled: readonly ResolvableLeaf[];
@@ -75,6 +86,7 @@ export interface PushedRevisionReview {
 
 type Side = ResolvableLeaf | MultiParentRevision;
 type VersionedDocument = VersionedField<FieldVersions>;
+type VersionedLeaf = ResolvableLeaf & VersionedDocument;
 
 const borrowedMax = 16;
 const writeIdsOf = (fieldVersions = '') => new Set(fieldVersions.match(/\d+-\w{10}/g));
@@ -107,66 +119,122 @@ export function findBorrowedRevisions(
   return [...found];
 }
 
+/** The accepted revisions that a pushed one builds on. */
+interface Base {
+  /** Empty when the parent is a tombstone, or unknown. */
+  readonly merged: readonly ResolvableLeaf[];
+  /** The result of their merge, or else the parent alone. With contested values there are several, that of the parent first. */
+  readonly sides: readonly Side[];
+}
+
+type PushOutcome =
+  /** The revision equals the merge of its base. */
+  | { readonly kind: 'merge'; readonly merge: MultiParentRevision }
+  /** An edit without field versions, as PouchDB sends it. Its body tells all that it does. */
+  | { readonly kind: 'plain_edit' }
+  /** An edit whose field versions steer later merges. They must agree with its body, because the function sees only that. */
+  | { readonly kind: 'versioned_edit' };
+
 /** @param given its `leaves` are the live leaves, and the stored revisions that the pushed one builds on */
 export function reviewPushedRevision(pushed: PushedRevision, given: LeafMergeInput): PushedRevisionReview {
-  const { history, leaves } = given;
-  const { borrowed, named, parent } = pushed;
-  const own = versionedPushedRevision(pushed, history);
-  const live = leaves.filter(({ deleted, revision }) => !deleted && isLeafRevision(history.graph, revision));
-  let versioned: readonly (ResolvableLeaf & VersionedDocument)[] | undefined;
-  const versionLeaves = () => {
-    versioned ??= live.map((leaf) => ({
-      ...leaf,
-      ...(versionedSide(history, leaf) ?? unversioned(mergeableFieldsOf(leaf))),
-    }));
-    return versioned;
-  };
-  const parents = parent === undefined ? [] : [...new Set([parent, ...named])];
-  const context = withRebuiltParents(given, parents, () => [{ ...pushed, ...own }, ...versionLeaves()]);
-  const stored = context.leaves.find(({ revision }) => revision === parent);
-  let merged = stored === undefined || stored.deleted ? [] : [...new Set([...parents, ...borrowed])];
-  let sides = sidesAfterMerge(merged, parents, context);
-  // A stand-in may be newer than the revision that the sender had.
-  if (merged.length > parents.length && hasUnclaimedChange(own, mergeableFieldsOf(sides[0]!))) {
-    merged = parents;
-    sides = sidesAfterMerge(merged, parents, context);
+  const own = versionedPushedRevision(pushed, given.history);
+  const readLeaves = createVersionedLeavesReader(given);
+  const { merged, sides } = baseOf(pushed, own, given, readLeaves);
+  const edit = { kind: 'edit', base: sides[0], overruled: sides.slice(1) } as const;
+  const outcome = outcomeOfPush(pushed, own, sides);
+  switch (outcome.kind) {
+    case 'merge':
+      assert(merged.length > 1, 'a merge comes from several accepted revisions');
+      return { kind: 'merge', merged, fieldVersions: outcome.merge.marks };
+    case 'plain_edit':
+      return { ...edit, fieldVersions: undefined, overwritten: [], detours: [] };
+    case 'versioned_edit':
+      return { ...edit, ...reviewFieldVersions(pushed, own, sides, given, readLeaves) };
   }
-  const [merge] = sides;
-  const base = merge ?? stored;
-  const review = {
-    merged: [],
-    base,
-    overruled: sides.slice(1),
-    overwritten: [],
-    fieldVersions: undefined,
-    detours: [],
-  };
-  if (sides.length === 1 && 'parents' in merge! && !pushed.deleted && isSameMerge(merge, pushed, own))
+}
+
+function outcomeOfPush(
+  pushed: PushedRevision,
+  own: VersionedDocument,
+  [side, ...contested]: Base['sides'],
+): PushOutcome {
+  const merge = side && 'parents' in side && contested.length === 0 ? side : undefined;
+  if (merge && !pushed.deleted && isSameMerge(merge, pushed, own)) return { kind: 'merge', merge };
+  return { kind: own.vector === emptyVersionVector ? 'plain_edit' : 'versioned_edit' };
+}
+
+function baseOf(
+  pushed: PushedRevision,
+  own: VersionedDocument,
+  given: LeafMergeInput,
+  readLeaves: () => readonly VersionedLeaf[],
+): Base {
+  const { borrowed, named, parent } = pushed;
+  if (parent === undefined) return { merged: [], sides: [] };
+  const parents = [...new Set([parent, ...named])];
+  const context = withRebuiltParents(given, parents, () => [{ ...pushed, ...own }, ...readLeaves()]);
+  const stored = parentAmong(context.leaves, parent);
+  if (stored.deleted) return { merged: [], sides: [stored] };
+  const mergeOf = (revisions: readonly RevisionId[]): Base => {
+    const merged = context.leaves.filter(({ revision }) => revisions.includes(revision));
     return {
-      ...review,
-      merged: context.leaves.filter(({ revision }) => merged.includes(revision)),
-      fieldVersions: merge.marks,
+      merged,
+      sides: revisions.length > 1 ? sidesAfterMerge(parents, { ...context, leaves: merged }) : [stored],
     };
-  if (own.vector === emptyVersionVector) return review;
-  const bases = (merge ? sides : stored ? [stored] : []).flatMap(
-    (side) => versionedSide(history, side, own.vector) ?? [],
-  );
-  const isComparable = bases.length > 0 && bases[0]!.vector.origin === own.vector.origin;
+  };
+  const all = [...new Set([...parents, ...borrowed])];
+  const base = mergeOf(all);
+  // A descendant that stands for a borrowed revision may have changes that the sender never had.
+  const isTooNew = all.length > parents.length && hasUnclaimedChange(own, mergeableFieldsOf(base.sides[0]!));
+  return isTooNew ? mergeOf(parents) : base;
+}
+
+function parentAmong(leaves: readonly ResolvableLeaf[], parent: RevisionId): ResolvableLeaf {
+  const found = leaves.find(({ revision }) => revision === parent);
+  assert(found, 'each parent of a reviewed revision has its content, or one that was rebuilt');
+  return found;
+}
+
+function reviewFieldVersions(
+  pushed: PushedRevision,
+  own: VersionedDocument,
+  sides: Base['sides'],
+  given: LeafMergeInput,
+  readLeaves: () => readonly VersionedLeaf[],
+): Pick<PushedEditReview, 'detours' | 'fieldVersions' | 'overwritten'> {
+  const { history } = given;
+  const bases = sides.flatMap((side) => versionedSide(history, side, own.vector) ?? []);
+  const isComparable = bases[0] !== undefined && bases[0].vector.origin === own.vector.origin;
   const detourResults = new Map(pushed.detourResults.map(([path, result]) => [JSON.stringify(path), result]));
   const detours: Detour[] = [];
   const judge = (detour: Detour) => {
     detours.push(detour);
     return detourResults.get(JSON.stringify(detour.path)) ?? 'allowed';
   };
-  const others = versionLeaves();
-  const checked = checkPushedFieldVersions(own, isComparable ? bases : [unversioned(undefined)], others, judge);
+  const checked = checkPushedFieldVersions(own, isComparable ? bases : [unversioned(undefined)], readLeaves(), judge);
+  const overwritten = new Set(checked.overwritten.map(({ revision }) => revision));
   // Without a base, nothing tells which fields the sender has changed since his ancestors.
   const isBlind = !isComparable && pushedAncestorsOf(pushed).some((each) => findRevisionGraphNode(history.graph, each));
   return {
-    ...review,
     fieldVersions: checked.fieldVersions,
-    overwritten: live.filter((_, at) => isBlind || checked.overwritten.includes(others[at]!)),
-    detours: planDetourChecks(detours, { base: base ?? pushed, pushed }),
+    overwritten: liveLeavesOf(given).filter(({ revision }) => isBlind || overwritten.has(revision)),
+    detours: planDetourChecks(detours, { base: sides[0] ?? pushed, pushed }),
+  };
+}
+
+function liveLeavesOf({ history, leaves }: LeafMergeInput): readonly ResolvableLeaf[] {
+  return leaves.filter(({ deleted, revision }) => !deleted && isLeafRevision(history.graph, revision));
+}
+
+/** Tracing the field versions of all live leaves takes long, and most merges do not need them. */
+function createVersionedLeavesReader(given: LeafMergeInput): () => readonly VersionedLeaf[] {
+  let versioned: readonly VersionedLeaf[] | undefined;
+  return () => {
+    versioned ??= liveLeavesOf(given).map((leaf) => ({
+      ...leaf,
+      ...(versionedSide(given.history, leaf) ?? unversioned(mergeableFieldsOf(leaf))),
+    }));
+    return versioned;
   };
 }
 
@@ -232,19 +300,13 @@ function versionedPushedRevision(pushed: PushedRevision, { digest }: DocumentHis
   return { vector, descendsFrom, value: deleted ? { _attachments: {} } : mergeableFieldsOf(pushed) };
 }
 
-/** What a merge of these revisions makes of the parents of the pushed one. The side of its tree parent comes first. */
-function sidesAfterMerge(
-  merged: readonly RevisionId[],
-  parents: readonly RevisionId[],
-  { history, leaves: all, rule }: LeafMergeInput,
-): readonly Side[] {
-  if (merged.length < 2) return [];
-  const leaves = all.filter(({ revision }) => merged.includes(revision));
-  const result = mergeConflictingLeaves({ rule, history, leaves, joinsAllSides: true });
+/** What a merge of the leaves makes of the parents of the pushed revision. The side of its tree parent comes first. */
+function sidesAfterMerge(parents: readonly RevisionId[], input: LeafMergeInput): readonly Side[] {
+  const result = mergeConflictingLeaves({ ...input, joinsAllSides: true });
   const made = result.kind === 'merged' ? [result.revision, ...(result.further ?? [])] : [];
   const follow = (side: Side, next: MultiParentRevision) =>
     !next.deleted && next.parents.includes(side.revision) ? next : side;
-  const sideOf = (start: RevisionId) => made.reduce(follow, leaves.find(({ revision }) => revision === start)!);
+  const sideOf = (start: RevisionId) => made.reduce(follow, parentAmong(input.leaves, start));
   return [...new Set(parents.map(sideOf))];
 }
 

@@ -1,6 +1,6 @@
 /**
- * Prepares the revisions that clients replicate into a database with validation functions, for write-admission.ts. It tells merges
- * from edits (document/merge/pushed-revision.ts), has the merges judged as such, and gives each edit the document to compare it with.
+ * Prepares the revisions that clients replicate into a database with validation functions, for write-admission.ts. It reads
+ * the revisions that each one builds on. pushed-revision-validation.ts then judges it as a merge, or as an edit.
  *
  * Only a stored revision counts as accepted. So the revisions of one document are reviewed and written in rounds, one after the
  * other, and a refused revision is never the base of another one.
@@ -8,7 +8,6 @@
 
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import { findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
-import { revisionPathOf } from '../../../core/document/graph/revision-path.ts';
 import { looksLikeDerivedTombstone } from '../../../core/document/graph/tree-projection.ts';
 import type { ResolvableLeaf } from '../../../core/document/merge/conflict-resolution.ts';
 import {
@@ -27,8 +26,8 @@ import type { EditOutcome, ReplicatedRevision, ValidationFunctions } from '../mo
 import { asBuffer, type DocumentHead } from '../storage/records.ts';
 import { readRevisionBodyInBatch } from '../writing/edited-revision.ts';
 import { isDesignDocId, type WriteBatch } from '../writing/write-batch.ts';
-import { refusalOfMerge } from './merge-validation.ts';
-import { validationInputForReplicatedWrite, type WriteValidationInput } from './validation-input.ts';
+import { judgePushedRevision, withCheckedFieldVersions } from './pushed-revision-validation.ts';
+import { validationInputForReplicatedWrite } from './validation-input.ts';
 
 type Reviewed = ReplicatedRevision | TercetError;
 
@@ -142,19 +141,13 @@ export class ReplicatedWriteReviewer {
     arrival: ReplicatedRevision,
     functions: ValidationFunctions,
   ): Promise<Reviewed> {
-    const { author: sender, deleted, id, marks: fieldVersions, parents = [], path, revision } = arrival;
-    const { graph } = head;
-    const hasContent = (each: RevisionId) => findRevisionGraphNode(graph, each)?.stored === true;
-    const isComparable = createComparablePredicate(batch, head);
-    const isLive = (each: RevisionId) => isComparable(each) && !findRevisionGraphNode(graph, each)!.deleted;
-    const ancestor = pushedAncestorsOf(arrival).find(isComparable);
-    // Beside a tombstone or an unknown tree parent, the function still has to see a side that the revision ends.
-    const parent = ancestor && isLive(ancestor) ? ancestor : (parents.find(isLive) ?? ancestor);
+    const { deleted, marks: fieldVersions, parents = [], path } = arrival;
+    const hasContent = (each: RevisionId) => findRevisionGraphNode(head.graph, each)?.stored === true;
+    const { named, parent } = comparableParentsOf(batch, head, arrival);
     if (!mayBeMerge(arrival) && (parent === undefined || hasContent(parent))) return arrival;
     const content = validationInputForReplicatedWrite(batch, arrival)?.document;
     if (content === undefined) return withCheckedFieldVersions(arrival, undefined);
     const history = documentHistoryInWriteBatch(batch, head, this.#database.applySettings().digest);
-    const named = [...new Set(parents.slice(1))].filter((each) => each !== parent && isLive(each));
     const borrowed =
       parent && parents.length < 2
         ? findBorrowedRevisions(history, parent, fieldVersions, pushedAncestorsOf(arrival))
@@ -163,56 +156,24 @@ export class ReplicatedWriteReviewer {
     const request = this.#requestOf(batch, head, [...needed, ...named, ...borrowed]);
     const { attachments, body } = content;
     const pushed = { attachments, body, deleted, path, fieldVersions, parent, named, borrowed };
-    const reviewWith = (detourResults: PushedRevision['detourResults']) =>
-      scheduleHistoryJob(
-        this.#database,
-        head,
-        'reviewPushedRevision',
-        { ...request, needed, pushed: { ...pushed, detourResults } },
-        { extraWeight: body.length + (fieldVersions?.length ?? 0) },
-      );
-    const review = await reviewWith([]);
-    const checked = withCheckedFieldVersions(arrival, review.fieldVersions);
-    // Where conflicts stay, a person who resolves one may keep any side, as by `_conflicts`.
-    if (review.merged.length === 0 && named.length > 0 && fieldVersions === undefined && !this.#mergesFields)
-      return checked;
-    const { validator } = this.#database.admission;
-    for (const side of this.#mergesFields ? review.overruled : []) {
-      // The sender must be allowed to overwrite the side, or to delete it.
-      const former = { ...side, id };
-      const deletion = { ...content, deleted: true, attachments: [], body: Buffer.from('{}') };
-      const asked = [content, deletion].map((document) =>
-        validator.ask(functions, { document, former }, sender!, sender),
-      );
-      const [refusal, ofDeletion] = await Promise.all(asked);
-      if (refusal && ofDeletion) return refusal;
-    }
-    if (review.merged.length === 0) {
-      const former = parent && {
-        ...review.base!,
-        id,
-        revision: parent,
-        deleted: findRevisionGraphNode(graph, parent)!.deleted,
-        path: revisionPathOf(graph, parent),
-      };
-      if (sender!.isAdmin || review.fieldVersions === undefined) return { ...checked, former };
-      const accepts = async (steps: readonly WriteValidationInput[]) =>
-        !(await Promise.all(steps.map((step) => validator.ask(functions, step, sender!, sender)))).some(Boolean);
-      const overLeaves = review.overwritten.map((leaf) => ({ document: content, former: { ...leaf, id } }));
-      if (!(await accepts(overLeaves))) return withCheckedFieldVersions(arrival, undefined);
-      const detourResults: PushedRevision['detourResults'][number][] = [];
-      for (const { from, isOfRival, paths, to } of review.detours) {
-        const mayReturn = await accepts([{ document: content, former: { ...(former ?? content), ...from } }]);
-        if (mayReturn && (await accepts([{ document: { ...content, ...to }, former }]))) continue;
-        for (const field of paths) detourResults.push([field, isOfRival && !mayReturn ? 'forbidden' : 'unverified']);
-      }
-      const allowed = detourResults.length > 0 ? await reviewWith(detourResults) : review;
-      return { ...checked, former, marks: allowed.fieldVersions };
-    }
-    const merge = { id, functions, sides: review.merged, sender, isSendersChoice: !this.#mergesFields };
-    const refusal = await refusalOfMerge(validator, { attachments, body, deleted, revision }, merge);
-    // The function may have answered about another user, or have failed. Neither may make the device sign in or try again.
-    return refusal ? failure('forbidden', refusal.reason) : { ...checked, passed: functions };
+    return judgePushedRevision({
+      arrival,
+      content,
+      graph: head.graph,
+      named,
+      parent,
+      functions,
+      validator: this.#database.admission.validator,
+      mergesFields: this.#mergesFields,
+      review: (detourResults) =>
+        scheduleHistoryJob(
+          this.#database,
+          head,
+          'reviewPushedRevision',
+          { ...request, needed, pushed: { ...pushed, detourResults } },
+          { extraWeight: body.length + (fieldVersions?.length ?? 0) },
+        ),
+    });
   }
 
   /** The input of a job on the live leaves and some further revisions. */
@@ -261,9 +222,18 @@ function roundsOf(revisions: readonly ReplicatedRevision[]): readonly (readonly 
   return last.length > 0 ? [...rounds, last] : rounds;
 }
 
-/** An admin can remove the functions, so his field versions need no check. Those of a replication have the edits of many people. */
-function withCheckedFieldVersions(arrival: ReplicatedRevision, fieldVersions: string | undefined): ReplicatedRevision {
-  return arrival.author!.isAdmin ? arrival : { ...arrival, marks: fieldVersions };
+function comparableParentsOf(
+  batch: WriteBatch,
+  head: DocumentHead,
+  arrival: ReplicatedRevision,
+): Pick<PushedRevision, 'named' | 'parent'> {
+  const { parents = [] } = arrival;
+  const isComparable = createComparablePredicate(batch, head);
+  const isLive = (each: RevisionId) => isComparable(each) && !findRevisionGraphNode(head.graph, each)!.deleted;
+  const ancestor = pushedAncestorsOf(arrival).find(isComparable);
+  // Beside a tombstone or an unknown tree parent, the function still has to see a side that the revision ends.
+  const parent = ancestor && isLive(ancestor) ? ancestor : (parents.find(isLive) ?? ancestor);
+  return { parent, named: [...new Set(parents.slice(1))].filter((each) => each !== parent && isLive(each)) };
 }
 
 /** Tells whether the content or the outline of a revision is here. */
