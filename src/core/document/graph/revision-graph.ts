@@ -64,6 +64,13 @@ export function findRevisionGraphNode(graph: RevisionGraph, revision: RevisionId
   return graph.nodes[indexOfRevision(graph.nodes, revision)];
 }
 
+/** For a revision that the caller has taken from this graph, or has added to it. */
+export function revisionGraphNodeOf(graph: RevisionGraph, revision: RevisionId): RevisionGraphNode {
+  const node = findRevisionGraphNode(graph, revision);
+  assert(node, 'a revision that comes from a graph is in that graph');
+  return node;
+}
+
 export function hasKnownAncestry(graph: RevisionGraph, revision: RevisionId): boolean {
   const node = findRevisionGraphNode(graph, revision);
   return node !== undefined && (node.parents.length > 0 || generationOf(revision) === 1);

@@ -9,6 +9,7 @@
  * The tallies of an honest edit stay as they are, because its device goes on merging by its own copy of them.
  */
 
+import { assert } from '../../errors/errors.ts';
 import { isJsonObject } from '../json/json-values.ts';
 import { type Detour, type DetourResult, estimateDetour } from './detours.ts';
 import { fieldValueComparisonKey, findUnseenFieldWrites } from './field-merge.ts';
@@ -69,7 +70,8 @@ function checkField(
   leaves: readonly VersionedField[],
   { judge, path }: { readonly judge: DetourJudge; readonly path: readonly string[] },
 ): CheckedField {
-  const [{ value }, base] = [field, bases[0]!];
+  const [{ value }, [base]] = [field, bases];
+  assert(base, 'an edit is compared with a base, which may be empty');
   const isChanged = bases.some((each) => fieldValueComparisonKey(each.value) !== fieldValueComparisonKey(value));
   let write: CheckedField['write'] = isChanged ? 'allowed' : undefined;
   if (!isJsonObject(value)) {

@@ -12,6 +12,7 @@
  *     N1, N2, N3: the best one stays
  */
 
+import { assert } from '../../errors/errors.ts';
 import {
   type DigestFunction,
   deriveRevisionId,
@@ -66,10 +67,12 @@ export function createMergeRevision(
   // The tree parent must be one generation before its child, so that paths are consistent. A tombstone may be the tree parent.
   const ordered = leaves.toSorted((a, b) => generationOf(b.revision) - generationOf(a.revision));
   const parents = ordered.map((leaf) => leaf.revision);
-  const revpos = generationOf(parents[0]!) + 1;
+  const [treeParent] = ordered;
+  assert(treeParent, 'a merge has a parent');
+  const revpos = generationOf(treeParent.revision) + 1;
   // A revision of the last generation cannot have a child. Only a malicious replicator can make such a revision.
   if (revpos > revisionGenerationMax) return { kind: 'kept' };
-  const inherited = new Map(stubs.length > 0 ? ordered[0]!.attachments.map((stub) => [stub.name, stub]) : []);
+  const inherited = new Map(stubs.length > 0 ? treeParent.attachments.map((stub) => [stub.name, stub]) : []);
   const attachments = stubs.map((stub) => {
     const own = inherited.get(stub.name);
     // A content from another side is new on the branch that continues. On a device, 0 says that no node has it yet.

@@ -3,6 +3,7 @@
  * parents gets a new write id. Nodes and devices do so for each edit in a database that merges conflicts by field.
  */
 
+import { assert } from '../../errors/errors.ts';
 import type { DigestFunction, RevisionId } from '../graph/revision.ts';
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import { fieldValueComparisonKey, survivingFieldValues } from './field-merge.ts';
@@ -113,6 +114,13 @@ export function computeEditFieldVersions(
   author: FieldWriteIdOptions,
 ): FieldVersions {
   const { digest, replaces, knownWrites = [] } = author;
+  const [treeParent] = parents;
+  assert(treeParent, 'only an edit with a parent is compared');
+  const { origin } = treeParent.vector;
+  assert(
+    parents.every(({ vector }) => vector.origin === origin),
+    'field versions of two origins are not compared',
+  );
   const replaced = replaces && writeIdOfRevision(replaces, digest);
   const context = { ...author, writeId: writeIdOfRevision(revision, digest), replaced, writes: 0 };
   const fields = subfieldVectorsAfterEdit(parents, value, '', context);
@@ -122,7 +130,7 @@ export function computeEditFieldVersions(
     path,
     writeId: writeIdOfRevision(ancestor, digest),
   }));
-  return { ...withWrites({ ...parents[0]!, value, vector }, writes), origin: sources[0]!.origin };
+  return { ...withWrites({ ...treeParent, value, vector }, writes), origin };
 }
 
 interface WriteAtPath {
@@ -183,10 +191,11 @@ function vectorAfterEdit(
   const isNew = isJsonObject(value) && versionedFieldNamesOf(before).size === 0;
   const fields = isNew ? [] : subfieldVectorsAfterEdit(before, value, path, context);
   const [group, contested] = survivingFieldValues(before);
+  assert(group, 'a field keeps a value (invariant 1 of field-merge.ts)');
   const isNewWithFields = isNew && Object.keys(value).length > 0;
   const sources = before.map(({ vector }) => vector);
-  if (!contested && group!.key === fieldValueComparisonKey(value) && context.writes === writes && !isNewWithFields)
-    return buildObjectVersionVector(group!.vector, sources, value, fields);
+  if (!contested && group.key === fieldValueComparisonKey(value) && context.writes === writes && !isNewWithFields)
+    return buildObjectVersionVector(group.vector, sources, value, fields);
   context.writes += 1;
   const seen = sources.flatMap(listVersionVectorWriteIds);
   const vector = { heads: [runs?.next(path, seen, context) ?? writeId], past: truncateFieldWriteHistory(seen) };

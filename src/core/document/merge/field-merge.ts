@@ -10,8 +10,13 @@
  *
  * The rules of `fields` (field-rules.ts) stand around this. Counters and sets whose tallies can be joined get one value before
  * the vectors are compared, and `latest` chooses afterwards among the values that stay. So a rule that cannot decide leaves a conflict.
+ *
+ * Invariants:
+ * 1. Each field keeps at least one value, also where version vectors contradict each other.
+ * 2. Each contested value is shown by a side that stays.
  */
 
+import { assert } from '../../errors/errors.ts';
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { isJsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import { type FieldRuleName, type FieldRuleScope, noFieldRules } from './field-rules.ts';
@@ -222,6 +227,7 @@ export function mergeDocumentsByField(
   { dropped, scope = noFieldRules, sidesMax, times = new Map() }: FieldMergeOptions,
 ): readonly MergedConflictSide[] {
   const contested = new Map(documents.map(({ descendsFrom }, at) => [descendsFrom, [ownValues[at]]]));
+  assert(contested.size === documents.length, 'each document has a key of its own');
   const choose = choiceOf(documents, { contested, dropped, scope, times });
   const sides: (MergedConflictSide & { readonly visible: Set<unknown> })[] = [];
   for (const [at, { descendsFrom }] of documents.entries()) {
@@ -230,7 +236,13 @@ export function mergeDocumentsByField(
     const isVisible = (value: unknown) => sides.slice(0, sidesMax).some(({ visible }) => visible.has(value));
     const visible = new Set([ownValues[at]]);
     if (side) side.indexes.push(at);
-    else if (!values.every(isVisible)) sides.push({ ...choose(descendsFrom, visible), visible, indexes: [at] });
+    else if (!values.every(isVisible)) {
+      sides.push({ ...choose(descendsFrom, visible), visible, indexes: [at] });
+      assert(
+        values.every((value) => visible.has(value)),
+        'a new side shows all contested values of its document (invariant 2)',
+      );
+    }
   }
   return sides;
 }
@@ -252,7 +264,9 @@ function choiceOf(fields: readonly VersionedField[], context: FieldMergeContext)
   const isTimed = scope.rule === 'latest' && !(scope.hasTallies && surviving.some(({ key }) => key === '{'));
   const groups = isTimed && surviving.length > 1 ? latestFieldValues(surviving, times) : surviving;
   const choices = groups.map((group) => [group, choiceInGroup(group, context)] as const);
-  if (choices.length === 1) return choices[0]![1];
+  const [first] = choices;
+  assert(first, 'a field keeps a value (invariant 1)');
+  if (choices.length === 1) return first[1];
   const own = new Map<RevisionKey, Choice>();
   for (const [group, choice] of choices)
     for (const { descendsFrom } of group.fields) {
@@ -261,8 +275,7 @@ function choiceOf(fields: readonly VersionedField[], context: FieldMergeContext)
     }
   return (revisionKey, visible) => {
     // A side that showed another value than that of its ancestor would seem to have replaced it.
-    const choice =
-      own.get(revisionKey) ?? (choices.find(([{ vector }]) => vector.heads.some(revisionKey)) ?? choices[0]!)[1];
+    const choice = own.get(revisionKey) ?? (choices.find(([{ vector }]) => vector.heads.some(revisionKey)) ?? first)[1];
     return choice(revisionKey, visible.add(choice));
   };
 }

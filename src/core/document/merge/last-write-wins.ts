@@ -17,9 +17,10 @@
  * A deletion takes part like an edit, unless it only ends one side of a conflict: see `deletes` in hlc-stamp.ts.
  */
 
+import { assert } from '../../errors/errors.ts';
 import type { DigestFunction } from '../graph/revision.ts';
 import { compareLeavesByWinnerRule } from '../graph/winner.ts';
-import { compareHlcStamps, parseHlcStampAuthor } from '../hlc-stamp.ts';
+import { compareHlcStamps, type HlcStamp, parseHlcStampAuthor } from '../hlc-stamp.ts';
 import {
   type ConflictResolution,
   createMergeRevision,
@@ -34,10 +35,10 @@ import {
 export function mergeByLastWriteWins(leaves: readonly ResolvableLeaf[], digest: DigestFunction): LeafMergeResult {
   const ordered = leaves.toSorted(compareLeavesByWinnerRule);
   const timed = ordered.filter(hasTime);
-  const [latest] = timed.toSorted((a, b) => compareHlcStamps(b.stamp!, a.stamp!) || compareContents(b, a));
+  const [latest] = timed.toSorted((a, b) => compareHlcStamps(b.stamp, a.stamp) || compareContents(b, a));
   // Tombstones that lost stay leaves. They are older than the merge, so they will lose again.
   const rivals = timed.filter((leaf) => !leaf.deleted || leaf === latest);
-  if (rivals.length > 1) return createMergeRevision(rivals, latest!, latest!.stamp, digest);
+  if (latest && rivals.length > 1) return createMergeRevision(rivals, latest, latest.stamp, digest);
   const live = ordered.filter(({ deleted }) => !deleted);
   if (live.length < 2) return { kind: 'settled' };
   // Sides that say the same need no order. Their merge has no time, because the time of one of them is not known.
@@ -54,14 +55,15 @@ export function resolveByLastWriteWins(leaves: readonly ResolvableLeaf[], digest
   const parents = new Set(resolution.revision.parents);
   const sides = leaves.filter(({ revision }) => parents.has(revision)).sort(compareLeavesByWinnerRule);
   const [best, ...others] = sides;
-  const isRepeated = resolution.revision.stamp === (hasTime(best!) ? best!.stamp : undefined);
+  assert(best, 'the parents of a merge are leaves');
+  const isRepeated = resolution.revision.stamp === (hasTime(best) ? best.stamp : undefined);
   return isRepeated && haveSameContent(sides)
     ? { kind: 'ended', revisions: others.map(({ revision }) => revision) }
     : resolution;
 }
 
-function hasTime({ stamp }: ResolvableLeaf): boolean {
-  const author = stamp && parseHlcStampAuthor(stamp);
+function hasTime(leaf: ResolvableLeaf): leaf is ResolvableLeaf & { readonly stamp: HlcStamp } {
+  const author = leaf.stamp && parseHlcStampAuthor(leaf.stamp);
   return author !== undefined && !author.isArrivalTime && author.deletes !== 'side';
 }
 

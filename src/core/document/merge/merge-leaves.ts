@@ -125,7 +125,8 @@ function deletionOfAll(
 ): ConflictResolution | undefined {
   for (const leaf of live.length > 0 ? leaves : []) {
     if (!leaf.deleted || readStoredFieldVersions(history, leaf.revision)?.isDeletion !== true) continue;
-    const deletion = deriveFieldVersionsFromAncestors(history, leaf.revision)!;
+    const deletion = deriveFieldVersionsFromAncestors(history, leaf.revision);
+    assert(deletion, 'a tombstone with stored field versions needs no ancestor');
     const isSeen = ({ attachments, body, revision }: ResolvableLeaf) => {
       // Field versions tell nothing of a document without fields, which may have been made again.
       const side =
@@ -133,8 +134,12 @@ function deletionOfAll(
       return side && side.vector.origin === deletion.vector.origin && !findUnseenFieldWrites([deletion], side);
     };
     if (!live.every(isSeen)) continue;
-    const made = revisionOf([leaf, ...live], { ...leaf, marks: encodeFieldVersions(deletion.vector) }, history);
-    return made ? { kind: 'merged', revision: made } : undefined;
+    const parents = [leaf, ...live];
+    if (parents.some(({ revision }) => generationOf(revision) >= revisionGenerationMax)) return undefined;
+    return {
+      kind: 'merged',
+      revision: revisionOf(parents, { ...leaf, marks: encodeFieldVersions(deletion.vector) }, history),
+    };
   }
   return undefined;
 }
@@ -146,7 +151,8 @@ function comparableSides(
   compared: (value: JsonObject) => JsonObject,
 ): readonly Side[] {
   const plain = live.map((leaf) => {
-    const own = withInitialFieldVersions(history, leaf.revision)!;
+    const own = withInitialFieldVersions(history, leaf.revision);
+    assert(own, 'the history has the content of each leaf that is merged');
     const value = compared(own.value);
     return {
       ...own,
@@ -327,6 +333,12 @@ function resolutionOf(
   leaves: readonly ResolvableLeaf[],
   { history, joinsAllSides }: LeafMergeInput,
 ): ConflictResolution {
+  const [best] = goals;
+  assert(best && best.leaf === leaves[0], 'the side of the best leaf stays (invariant 2)');
+  assert(
+    !goals.some(({ absorbed, leaf }) => loses(leaf, absorbed)),
+    'a leaf goes only into a better one (invariant 1)',
+  );
   const staying = new Set(goals.map(({ leaf }) => leaf));
   const going = new Set(leaves.filter((leaf) => !staying.has(leaf)));
   if (!goals.some(({ state }) => state === 'behind') && (going.size === 0 || !joinsAllSides))
@@ -334,8 +346,8 @@ function resolutionOf(
   const made = goals.map((goal, rank) => stepsTo(goal, history, rank > 0));
   const revisions = made.flat();
   // Invariant 2: the winner's side gets further revisions until it is ahead again.
-  for (let winner = made[0]!.at(-1) ?? goals[0]!.leaf; loses(winner, revisions); winner = revisions.at(-1)!) {
-    revisions.push(revisionOf([winner], goals[0]!.next, history)!);
+  for (let winner = made[0]!.at(-1) ?? best.leaf; loses(winner, revisions); winner = revisions.at(-1)!) {
+    revisions.push(revisionOf([winner], best.next, history));
   }
   for (const { absorbed } of goals) for (const leaf of absorbed) going.delete(leaf);
   const [revision, ...further] = [...revisions, ...[...going].map((leaf) => tombstoneOf(leaf, history))];
@@ -352,12 +364,12 @@ function stepsTo(
   isLoser: boolean,
 ): MultiParentRevision[] {
   if (state === 'current' && absorbed.length === 0) return [];
-  if (!borrowed && !isFlagged) return [revisionOf([leaf, ...absorbed], next, history)!];
+  if (!borrowed && !isFlagged) return [revisionOf([leaf, ...absorbed], next, history)];
   const own = isFlagged ? digestWithTextMergeFlag(history.digest) : history.digest;
   const digest: DigestFunction =
     isLoser && borrowed ? (...bytes) => losingPrefix + own(...bytes).slice(losingPrefix.length) : own;
-  const step = revisionOf([leaf], next, { digest, rules: history.rules }, borrowed)!;
-  return absorbed.length > 0 ? [step, revisionOf([step, ...absorbed], next, history)!] : [step];
+  const step = revisionOf([leaf], next, { digest, rules: history.rules }, borrowed);
+  return absorbed.length > 0 ? [step, revisionOf([step, ...absorbed], next, history)] : [step];
 }
 
 function tombstoneOf({ revision: parent }: ResolvableLeaf, { digest }: DocumentHistoryReader): MultiParentRevision {
@@ -374,9 +386,10 @@ function revisionOf(
   next: Next,
   { digest, rules }: Pick<DocumentHistoryReader, 'digest' | 'rules'>,
   idempotencyKey?: string,
-): MultiParentRevision | undefined {
+): MultiParentRevision {
   const made = createMergeRevision(parents, next, next.stamp, revisionDigestUnderRules(digest, rules), idempotencyKey);
-  return made.kind === 'merged' ? { ...made.revision, marks: next.marks } : undefined;
+  assert(made.kind === 'merged', 'leaves are merged only while they have generations left');
+  return { ...made.revision, marks: next.marks };
 }
 
 function latestStamp(sides: readonly Side[]): ResolvableLeaf['stamp'] {

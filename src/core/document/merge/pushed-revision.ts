@@ -15,7 +15,7 @@
 import { assert } from '../../errors/errors.ts';
 import type { RevisionPath } from '../document.ts';
 import { formatRevisionId, generationOf, type RevisionId } from '../graph/revision.ts';
-import { findRevisionGraphNode, isLeafRevision } from '../graph/revision-graph.ts';
+import { findRevisionGraphNode, isLeafRevision, revisionGraphNodeOf } from '../graph/revision-graph.ts';
 import { isJsonObject } from '../json/json-values.ts';
 import { checkPushedFieldVersions } from './checked-field-versions.ts';
 import type { MultiParentRevision, ResolvableLeaf } from './conflict-resolution.ts';
@@ -247,7 +247,7 @@ function withRebuiltParents(
   const compacted = parents.filter((parent) => !leaves.some(({ revision }) => revision === parent));
   const known = compacted.length > 0 ? readKnown() : [];
   const rebuilt = compacted.map((revision) => {
-    const { deleted } = findRevisionGraphNode(history.graph, revision)!;
+    const { deleted } = revisionGraphNodeOf(history.graph, revision);
     return { ...contentOfOutline(history, revision, known), revision, deleted, stamp: undefined };
   });
   const contentOf = (each: RevisionId) => rebuilt.find(({ revision }) => revision === each) ?? history.contentOf(each);

@@ -12,7 +12,7 @@
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { amountOfValue, valueOfAmount } from './counter-amounts.ts';
 import { generationOfWrite, type VersionedField } from './field-versions.ts';
-import { amountOf, isTallyOfValue, joinTallies, runOf, type TalliedSide } from './tallies.ts';
+import { amountOf, amountOfCounter, isTallyOfValue, joinTallies, runOf, type TalliedSide } from './tallies.ts';
 
 const sumOf = (parts: readonly bigint[]) => parts.reduce((sum, part) => sum + part, 0n);
 const itemsByKey = (value: unknown) =>
@@ -29,14 +29,14 @@ export function valueWithoutNewEdits(field: VersionedField, others: readonly Ver
   if (own === undefined) return undefined;
   const { added, parts } = newEditsOf(own, others);
   if (Array.isArray(own.value)) return own.value.filter((item) => !added.has(canonicalStoredJson(item)));
-  return valueOfAmount(amountOfValue(own.value)! - sumOf(parts));
+  return valueOfAmount(amountOfCounter(own.value) - sumOf(parts));
 }
 
 /** Undefined when the tally does only what the difference from `base` shows. */
 export function findDetour(edit: TalliedSide, base: VersionedField, accepted: readonly VersionedField[]): unknown {
   const { added, parts } = newEditsOf(edit, accepted);
   if (!Array.isArray(edit.value)) {
-    const [before, after] = [amountOfValue(base.value) ?? 0n, amountOfValue(edit.value)!];
+    const [before, after] = [amountOfValue(base.value) ?? 0n, amountOfCounter(edit.value)];
     const sizeOf = (amount: bigint) => (amount < 0n ? -amount : amount);
     const cancelled = (sumOf(parts.map(sizeOf)) - sizeOf(sumOf(parts))) / 2n;
     const hidden = cancelled + sizeOf(after - before - sumOf(parts));

@@ -4,7 +4,7 @@
  */
 
 import type { RevisionId } from '../graph/revision.ts';
-import { findRevisionGraphNode } from '../graph/revision-graph.ts';
+import { revisionGraphNodeOf } from '../graph/revision-graph.ts';
 import type { FieldWriteIdAllocator, FieldWriteIdOptions } from './edit-field-versions.ts';
 import { findWritesUniqueToConflictSide } from './field-merge.ts';
 import {
@@ -36,7 +36,7 @@ export function fieldVersionsForLocalEdit(
   author: FieldWriteIdOptions,
 ): string | undefined {
   const { graph, rules } = history;
-  const parents = findRevisionGraphNode(graph, revision)!.parents.map((parent) => {
+  const parents = revisionGraphNodeOf(graph, revision).parents.map((parent) => {
     // A device lacks the ancestors that a node could trace. Under rules, both must give an edit the same origin.
     const isTraced = !rules || readStoredFieldVersions(history, parent);
     const traced = isTraced && deriveFieldVersionsFromAncestors(history, parent, author.runs);
@@ -73,7 +73,7 @@ export function fieldVersionsForForeignRevision(
 /** The writes that a deletion resolves, if it ends one side of a conflict. */
 function droppedBy(history: DocumentHistoryReader, revision: RevisionId): FieldVersionVector | undefined {
   const { digest, graph } = history;
-  const { deleted, parents } = findRevisionGraphNode(graph, revision)!;
+  const { deleted, parents } = revisionGraphNodeOf(graph, revision);
   const [parent] = parents;
   if (!deleted || parent === undefined || graph.leaves[0]!.deleted) return undefined;
   const others = graph.leaves

@@ -8,7 +8,12 @@
 
 import { findCommonAncestorRevision, revisionWithAncestors } from '../graph/ancestors.ts';
 import { generationOf, type RevisionId } from '../graph/revision.ts';
-import { findRevisionGraphNode, type RevisionGraph, type RevisionGraphNode } from '../graph/revision-graph.ts';
+import {
+  findRevisionGraphNode,
+  type RevisionGraph,
+  type RevisionGraphNode,
+  revisionGraphNodeOf,
+} from '../graph/revision-graph.ts';
 import type { FieldWriteIdOptions } from './edit-field-versions.ts';
 import { differsOnlyInFieldRuleFlag, wasMadeUnderFieldRules } from './field-rule-flags.ts';
 import { documentRuleScope } from './field-rules.ts';
@@ -56,7 +61,7 @@ export function ruledLocalEdit(
   { follows, isRepeatable, isUpgrade, runs }: FieldWriteIdOptions,
 ): FieldVersions {
   const { digest, graph, rules, timeOf } = history;
-  const ids = findRevisionGraphNode(graph, revision)!.parents;
+  const ids = revisionGraphNodeOf(graph, revision).parents;
   const known = parents.flatMap((parent, at) => (parent ? [withStoredTallies(history, ids[at]!, parent)] : []));
   const areUsable = known.length === ids.length && ids.every((id) => !findRevisionGraphNode(graph, id)?.deleted);
   const writeId = writeIdOfRevision(revision, digest);
@@ -133,7 +138,7 @@ export function ruledMergeSides(
     const ruled = withStoredTallies(history, revision, own);
     if (isFirst || !isTraced) return ruled.vector;
     // Vectors that were traced from a new origin know only the difference to it, which hides all edits in between.
-    if (isKnown(findRevisionGraphNode(graph, revision)!.parents[0]!)) return { ...ruled.vector, times: stored?.times };
+    if (isKnown(revisionGraphNodeOf(graph, revision).parents[0]!)) return { ...ruled.vector, times: stored?.times };
     return withAllTalliesWritten(ruled, documentRuleScope(rules), { writeId: writeIdOfRevision(revision, digest) });
   });
   const repeating = sidesThatRepeatRequest(graph, revisions);

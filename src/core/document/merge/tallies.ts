@@ -14,6 +14,7 @@
  * 2. Tallies are joined only if it is certain which edits both have. Otherwise the field is merged like one without a rule.
  */
 
+import { assert } from '../../errors/errors.ts';
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { isJsonObject } from '../json/json-values.ts';
 import { amountOfValue, formatAmount, parseAmount, valueOfAmount } from './counter-amounts.ts';
@@ -67,13 +68,19 @@ export function isTallyable(rule: FieldRuleName, value: unknown): boolean {
   return rule === 'counter' && amountOfValue(value) !== undefined;
 }
 
+export function amountOfCounter(value: unknown): bigint {
+  const amount = amountOfValue(value);
+  assert(amount !== undefined, 'only a number has the tally of a counter');
+  return amount;
+}
+
 export function counterValueOf(tally: Tally): unknown {
   return valueOfAmount(totalOf(tally));
 }
 
 /** The tally of a value whose earlier edits are unknown. */
 export function startTally(value: unknown, base: FieldWriteId): Tally {
-  if (!Array.isArray(value)) return { base, start: formatAmount(amountOfValue(value)!), runs: {} };
+  if (!Array.isArray(value)) return { base, start: formatAmount(amountOfCounter(value)), runs: {} };
   return { base, runs: {}, items: { [base]: [...indexesOf(value).values()] } };
 }
 
@@ -146,7 +153,9 @@ function differenceOf(
 ): Pick<Tally, 'items'> & { readonly isChanged: boolean; readonly amount?: bigint } {
   if (!Array.isArray(value)) {
     const total = totalOf(tally);
-    return showsTotal(value, total) ? { isChanged: false } : { isChanged: true, amount: amountOfValue(value)! - total };
+    return showsTotal(value, total)
+      ? { isChanged: false }
+      : { isChanged: true, amount: amountOfCounter(value) - total };
   }
   const [keys, indexes] = [(before as readonly unknown[]).map(canonicalStoredJson), indexesOf(value)];
   const [had, moved] = [new Set(keys), keys.map((key) => indexes.get(key))];
@@ -226,7 +235,8 @@ type Additions = ReadonlyMap<FieldWriteId, ReadonlyMap<string, unknown>>;
 
 function additionsOf({ tally, value }: TalliedValue): Additions {
   const keyed = (value as readonly unknown[]).map((item) => [canonicalStoredJson(item), item] as const);
-  const entries = Object.entries(tally.items!);
+  assert(tally.items, 'a tally is checked against its set before a join');
+  const entries = Object.entries(tally.items);
   return new Map(entries.map(([entry, indexes]) => [entry, new Map(indexes.map((index) => keyed[index]!))]));
 }
 

@@ -7,8 +7,9 @@
  * may have that content, and then merges.
  */
 
+import { assert } from '../../errors/errors.ts';
 import { type DigestFunction, generationOf, type RevisionId } from '../graph/revision.ts';
-import { findRevisionGraphNode, type RevisionGraph } from '../graph/revision-graph.ts';
+import { findRevisionGraphNode, type RevisionGraph, revisionGraphNodeOf } from '../graph/revision-graph.ts';
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import {
   computeEditFieldVersions,
@@ -159,7 +160,7 @@ export function deriveFieldVersionsFromAncestors(
       if (each === revision || forks.has(each)) return undefined;
       continue;
     }
-    const [, ...sides] = findRevisionGraphNode(graph, each)!.parents;
+    const [, ...sides] = revisionGraphNodeOf(graph, each).parents;
     const merged = sides.map((side) => asStored(history, side));
     if (merged.includes(undefined)) return undefined;
     versioned = deriveFromParents([versioned, ...merged], [each, own], { digest, runs });
@@ -196,12 +197,20 @@ export function deriveComparableFieldVersions(
   leaves: readonly RevisionId[],
 ): readonly RevisionWithFieldVersions[] | undefined {
   const sources = sourcesOf(history.graph, leaves);
+  if (sources === undefined) return undefined;
   // Each content is asked for, also after one was missing, so that a caller can fetch all at once.
-  const contents = [...(sources?.keys() ?? [])].map((each) => [each, withInitialFieldVersions(history, each)] as const);
+  const contents = [...sources].map(
+    ([each, nearest]) => [each, nearest, withInitialFieldVersions(history, each)] as const,
+  );
   const versioned = new Map<RevisionId, RevisionWithFieldVersions>();
-  for (const [revision, own] of contents.reverse()) {
+  const versionedAs = (revision: RevisionId) => {
+    const found = versioned.get(revision);
+    assert(found, 'an ancestor gets its field versions before its descendants');
+    return found;
+  };
+  for (const [revision, nearest, own] of contents.reverse()) {
     if (own === undefined) return undefined;
-    const before = sources!.get(revision)!.map((source) => versioned.get(source)!);
+    const before = nearest.map(versionedAs);
     const recorded = readStoredFieldVersions(history, revision);
     // The origin of field versions stands for all earlier writes, and may have written nothing itself.
     const isNew = (writeId: FieldWriteId) =>
@@ -211,7 +220,7 @@ export function deriveComparableFieldVersions(
     );
     versioned.set(revision, first ? deriveFromParents([first, ...others], [revision, own], history) : own);
   }
-  return sources && leaves.map((leaf) => versioned.get(leaf)!);
+  return leaves.map(versionedAs);
 }
 
 /** Makes an ancestor differ from a revision in each field that was written since, also where the write brought the old value back. */

@@ -16,6 +16,7 @@
 
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import { derivedTombstoneIdOf, looksLikeDerivedTombstone } from '../../../core/document/graph/tree-projection.ts';
+import { assert } from '../../../core/errors/errors.ts';
 import { type DocumentDelta, decodeDocumentDelta } from '../../../core/sync/document-delta.ts';
 import { parseRevisionHistory, type SyncedDocument, type SyncedRevision } from '../../../core/sync/synced-document.ts';
 import type { BatchStoreWork } from './batch-schedule.ts';
@@ -84,6 +85,8 @@ export class BatchApplier {
     context: DeviceWriteContext,
   ): ChangeFromBatches | undefined {
     const { facts } = pages;
+    const last = batches.at(-1);
+    assert(last, 'a write is started only for batches');
     // Another tab has pulled, or the replica was emptied.
     if (facts.position !== position) return undefined;
     const documents = new Map<string, FollowedDocument>();
@@ -105,7 +108,7 @@ export class BatchApplier {
     return {
       followed,
       entries: followed.map(({ entry }) => entry).filter((entry) => isDeviceEntryChanged(pages.entry(entry.id), entry)),
-      facts: { position: batches.at(-1)!.position, takenFrom },
+      facts: { position: last.position, takenFrom },
     };
   }
 

@@ -21,6 +21,7 @@ import {
   deviceEntryLiveLeaves,
   findRevisionInDeviceEntry,
   liveLeavesKeyOf,
+  versionInDeviceEntry,
 } from './document-entry.ts';
 import { addUnsentRevision, decodeUtf8 } from './edits.ts';
 import { deviceHistoryReaderOf, toResolvableLeaf } from './history-reader.ts';
@@ -46,7 +47,7 @@ export function resolveDeviceConflict(entry: DeviceDocumentEntry, context: Devic
     return addUnsentRevision(before, derivedTombstoneIdOf(side, digest), tombstone, context, {});
   };
   const add = (before: DeviceDocumentEntry, { body, marks: fieldVersions, ...merge }: MultiParentRevision) => {
-    const parents = merge.parents.map((parent) => findRevisionInDeviceEntry(before, parent)!);
+    const parents = merge.parents.map((parent) => versionInDeviceEntry(before, parent));
     const { ms, node, user } = parents[0]!;
     const more = { marks: fieldVersions, ms, node, user, isOwn: parents.some(({ isOwn }) => isOwn) };
     return addUnsentRevision(before, merge.revision, { ...merge, body: decodeUtf8(body) }, context, more);

@@ -19,11 +19,13 @@ import {
   type RevisionId,
 } from '../../../core/document/graph/revision.ts';
 import type { RevisionGraph, RevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
+import { isLeafRevision } from '../../../core/document/graph/revision-graph.ts';
 import { descendantLeavesOf, revisionPathOf } from '../../../core/document/graph/revision-path.ts';
 import type { FieldWriteIdAllocator } from '../../../core/document/merge/edit-field-versions.ts';
 import { wasMadeUnderFieldRules } from '../../../core/document/merge/field-rule-flags.ts';
 import type { FieldRules } from '../../../core/document/merge/field-rules.ts';
 import type { TextMergeFunctions } from '../../../core/document/text/text-merge-rule.ts';
+import { assert } from '../../../core/errors/errors.ts';
 import {
   conflictAncestorOf,
   formatRevisionHistory,
@@ -151,6 +153,13 @@ export function findRevisionInDeviceEntry(
   return versions.find(({ rev }) => rev === revision);
 }
 
+/** For a revision that the entry must be able to show: a live leaf, or one that was just made. */
+export function versionInDeviceEntry(entry: DeviceDocumentEntry, revision: RevisionId): DeviceDocumentVersion {
+  const version = findRevisionInDeviceEntry(entry, revision);
+  assert(version, 'a revision that is edited or merged has a version');
+  return version;
+}
+
 /** The id that a revision has now. */
 export function presentRevisionOf<Named extends string | undefined>(
   { versions }: DeviceDocumentEntry,
@@ -238,6 +247,14 @@ export function replaceDeviceEntryGraph(entry: DeviceDocumentEntry, grown: Revis
   );
   const sides = liveLeafRevisionsOf(graph);
   const unsent = graph.nodes.filter(({ revision }) => own.has(revision));
+  assert(
+    sides.every((side) => known.has(side)),
+    'each live leaf has a version (invariant 1)',
+  );
+  assert(
+    readable.leaves.every(({ revision }) => !own.has(revision) || isLeafRevision(graph, revision)),
+    'a shorter history keeps each unsent leaf (invariant 2)',
+  );
   const recent = graph.nodes.filter(({ revision }) => sides.length > 0 && known.has(revision));
   const kept = new Set([
     // The live leaves come first. The version of a tombstone tells that the deletion was made here.

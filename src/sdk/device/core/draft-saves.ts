@@ -12,7 +12,7 @@
  */
 
 import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
-import { buildRevisionGraph, findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
+import { buildRevisionGraph, revisionGraphNodeOf } from '../../../core/document/graph/revision-graph.ts';
 import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
 import { parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
@@ -253,7 +253,7 @@ function replace(
   context: DeviceWriteContext,
 ): Saved {
   const graph = parseRevisionHistory(entry.history);
-  const { parents } = findRevisionGraphNode(graph, side.rev)!;
+  const { parents } = revisionGraphNodeOf(graph, side.rev);
   const parent = findRevisionInDeviceEntry(entry, parents[0]);
   if (parents.length > 0 && parent === undefined) return applyOwnEdit(entry, next, context);
   const fields = parseStoredJson(next.body);

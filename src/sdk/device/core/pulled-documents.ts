@@ -13,6 +13,7 @@ import {
   type RevisionGraph,
   unionRevisionGraphs,
 } from '../../../core/document/graph/revision-graph.ts';
+import { assert } from '../../../core/errors/errors.ts';
 import {
   liveLeafRevisionsOf,
   parseRevisionHistory,
@@ -67,7 +68,9 @@ export function applyPulledDocument(
 
 /** The generations that the node has forgotten. An old leaf that it does not name is among the winner's ancestors. */
 export function lastStemmedGeneration(graph: RevisionGraph): number {
-  const known = revisionWithAncestors(graph, graph.leaves[0]!.revision);
+  const [winner] = graph.leaves;
+  assert(winner, 'only a history with revisions can be stemmed');
+  const known = revisionWithAncestors(graph, winner.revision);
   return generationOf(graph.nodes.findLast(({ revision }) => known.has(revision))!.revision) - 1;
 }
 
@@ -103,8 +106,9 @@ export function reinstateRefusedEdit(
   entry: DeviceDocumentEntry,
   { attachments, base, body, formerAttachments = attachments, marks, path, rev }: RefusedDocumentVersion,
 ): DeviceDocumentEntry {
+  assert(path, 'only a refused edit with a path is made unsent again');
   const versions = [{ rev, body, marks, attachments: formerAttachments, isOwn: true }];
-  const other = { id: entry.id, history: `${path!.join(' ')}<${base ?? ''}`, sides: 0, versions, unsent: path };
+  const other = { id: entry.id, history: `${path.join(' ')}<${base ?? ''}`, sides: 0, versions, unsent: path };
   return { ...mergeDeviceDocumentEntries({ ...entry, refused: [] }, other), refused: entry.refused, cut: entry.cut };
 }
 

@@ -22,6 +22,7 @@ import {
   findRevisionInDeviceEntry,
   liveLeavesKeyOf,
   replaceDeviceEntryGraph,
+  versionInDeviceEntry,
 } from './document-entry.ts';
 import { applyDeviceEdit } from './edits.ts';
 import type { DocumentPushOffer } from './push-offers.ts';
@@ -56,12 +57,11 @@ export function withdrawRefusedMerges(
     if (!unsent.has(revision) || accepted.has(revision) || isFreeEdit) needed.add(revision);
     if (needed.has(revision)) for (const parent of parents) needed.add(parent);
   }
-  const [kept, withdrawn] = [true, false].map((is) =>
-    graph.nodes.filter(({ revision }) => needed.has(revision) === is),
-  );
-  if (!withdrawn!.some(({ revision }) => refused.has(revision))) return undefined;
-  let next: DeviceDocumentEntry | undefined = replaceDeviceEntryGraph(entry, buildRevisionGraph(kept!));
-  for (const node of withdrawn!.toReversed()) {
+  const kept = graph.nodes.filter(({ revision }) => needed.has(revision));
+  const withdrawn = graph.nodes.filter(({ revision }) => !needed.has(revision));
+  if (!withdrawn.some(({ revision }) => refused.has(revision))) return undefined;
+  let next: DeviceDocumentEntry | undefined = replaceDeviceEntryGraph(entry, buildRevisionGraph(kept));
+  for (const node of withdrawn.toReversed()) {
     const version = versionOf(node.revision);
     if (next && version && !version.isMerge)
       next = redoEdit(next, { former: entry, edits: editsUpTo(entry, graph, node) }, context);
@@ -87,7 +87,7 @@ function redoEdit(
   context: DeviceWriteContext,
 ): DeviceDocumentEntry | undefined {
   const node = edits[0]!;
-  const edit = findRevisionInDeviceEntry(former, node.revision)!;
+  const edit = versionInDeviceEntry(former, node.revision);
   const seen = findRevisionInDeviceEntry(former, edits.at(-1)!.parents[0]);
   const side = deviceEntryLiveLeaves(entry).find(({ isOwn }) => isOwn);
   const filesOf = ({ attachments = [] }: DeviceDocumentVersion) =>

@@ -7,6 +7,8 @@
  * 2. Work that fails is due again. It rests until `wake`.
  */
 
+import { assert } from '../../../core/errors/errors.ts';
+
 export type SyncDirection = 'pull' | 'push';
 
 export interface SyncFailure {
@@ -84,7 +86,8 @@ function applyEvent(schedule: SyncSchedule, event: SyncScheduleEvent): SyncSched
       };
     case 'ended': {
       const { failure } = event;
-      const last = schedule.running!;
+      const last = schedule.running;
+      assert(last, 'only work that runs can end');
       const lane = failure ? { isDue: true, isResting: true, failure } : { isDue: schedule[last].isDue };
       const next = { ...schedule, running: undefined, last, [last]: lane };
       const earlier = event.hasProgressed || !syncFailureOf(next) ? 0 : schedule.failures;

@@ -8,7 +8,7 @@
  * never offered. The others stay as they are, and a node counts them by their difference.
  */
 
-import { buildRevisionGraph, findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
+import { buildRevisionGraph, revisionGraphNodeOf } from '../../../core/document/graph/revision-graph.ts';
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import {
   type DeviceDocumentEntry,
@@ -29,7 +29,7 @@ export function redoUnruledEdits(
   const last = findRevisionInDeviceEntry(entry, unsent[0]);
   if (!context.rules || !recordsFieldVersions(context) || last?.unoffered !== unsent.length) return undefined;
   const graph = parseRevisionHistory(entry.history);
-  const { parents } = findRevisionGraphNode(graph, unsent.at(-1)!)!;
+  const { parents } = revisionGraphNodeOf(graph, unsent.at(-1)!);
   const own = new Set(unsent);
   const rest = buildRevisionGraph(graph.nodes.filter(({ revision }) => !own.has(revision)));
   const { attachments, body, draft, ms = context.ms, rev: formerRev } = last;

@@ -18,6 +18,7 @@ import {
   type DeviceWriteContext,
   findRevisionInDeviceEntry,
   recordsFieldVersions,
+  versionInDeviceEntry,
 } from './document-entry.ts';
 import { applyDeviceEdit, canonicalDocumentBodyOf, type DeviceEdit, type DeviceEditResult } from './edits.ts';
 import { unrounded } from './save-merge.ts';
@@ -37,11 +38,11 @@ export function withUpgradedParents(
     const made = upgradeOf(entry, parent, context);
     if (made === undefined) return parent;
     entry = made.entry;
-    const [old, next] = [findRevisionInDeviceEntry(before, parent), findRevisionInDeviceEntry(entry, made.rev)];
+    const [old, next] = [findRevisionInDeviceEntry(before, parent), versionInDeviceEntry(entry, made.rev)];
     const fields = parseStoredJson(body);
     // The upgrade has recorded its change of a shared text, and the edit must not record it again.
     if (typeof rule === 'object' && fields.yjs && fields.yjs === parseStoredJson(old!.body).yjs)
-      body = canonicalDocumentBodyOf({ ...fields, yjs: parseStoredJson(next!.body).yjs });
+      body = canonicalDocumentBodyOf({ ...fields, yjs: parseStoredJson(next.body).yjs });
     return made.rev;
   });
   return [entry, { ...edit, body, parents }];
@@ -63,7 +64,7 @@ function upgradeOf(
   const made = applyTo(entry);
   if (findRevisionInDeviceEntry(made.entry, made.rev)) return made;
   // Another device's edit has brought the revision without its content.
-  const version = findRevisionInDeviceEntry(applyTo({ ...entry, history: revision }).entry, made.rev)!;
+  const version = versionInDeviceEntry(applyTo({ ...entry, history: revision }).entry, made.rev);
   return { ...made, entry: { ...entry, versions: [...entry.versions, version] } };
 }
 

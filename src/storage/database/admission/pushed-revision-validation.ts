@@ -12,7 +12,7 @@
  * A merge has then `passed`. The others are still validated like every write, an edit against its base as the `former` document.
  */
 
-import { findRevisionGraphNode, type RevisionGraph } from '../../../core/document/graph/revision-graph.ts';
+import { type RevisionGraph, revisionGraphNodeOf } from '../../../core/document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../../core/document/graph/revision-path.ts';
 import type { ResolvableLeaf } from '../../../core/document/merge/conflict-resolution.ts';
 import type {
@@ -113,7 +113,7 @@ async function judgeFieldVersions(pushed: PushedCase, review: PushedEditReview):
 function formerDocumentOf({ arrival, graph, parent }: PushedCase, { base }: PushedEditReview) {
   if (parent === undefined) return undefined;
   assert(base, 'an edit with a parent has a base');
-  const { deleted } = findRevisionGraphNode(graph, parent)!;
+  const { deleted } = revisionGraphNodeOf(graph, parent);
   return { ...base, id: arrival.id, revision: parent, deleted, path: revisionPathOf(graph, parent) };
 }
 

@@ -7,7 +7,7 @@
  */
 
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
-import { findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
+import { findRevisionGraphNode, revisionGraphNodeOf } from '../../../core/document/graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../../../core/document/graph/tree-projection.ts';
 import type { ResolvableLeaf } from '../../../core/document/merge/conflict-resolution.ts';
 import {
@@ -182,7 +182,7 @@ export class ReplicatedWriteReviewer {
     const leaves = [...new Set([...live.map(({ revision }) => revision), ...further])].flatMap(
       (revision): ResolvableLeaf[] => {
         const record = readRevisionBodyInBatch(batch, head, revision);
-        const { deleted } = findRevisionGraphNode(head.graph, revision)!;
+        const { deleted } = revisionGraphNodeOf(head.graph, revision);
         return record
           ? [{ revision, deleted, attachments: record.attachments, body: record.body, stamp: record.stamp }]
           : [];
@@ -229,7 +229,7 @@ function comparableParentsOf(
 ): Pick<PushedRevision, 'named' | 'parent'> {
   const { parents = [] } = arrival;
   const isComparable = createComparablePredicate(batch, head);
-  const isLive = (each: RevisionId) => isComparable(each) && !findRevisionGraphNode(head.graph, each)!.deleted;
+  const isLive = (each: RevisionId) => isComparable(each) && !revisionGraphNodeOf(head.graph, each).deleted;
   const ancestor = pushedAncestorsOf(arrival).find(isComparable);
   // Beside a tombstone or an unknown tree parent, the function still has to see a side that the revision ends.
   const parent = ancestor && isLive(ancestor) ? ancestor : (parents.find(isLive) ?? ancestor);
