@@ -5,10 +5,17 @@
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { deriveRevisionId, type RevisionId } from '../../src/core/document/graph/revision.ts';
+import {
+  deriveRevisionId,
+  generationOf,
+  type RevisionId,
+  revisionDigestOf,
+} from '../../src/core/document/graph/revision.ts';
 import { derivedTombstoneIdOf } from '../../src/core/document/graph/tree-projection.ts';
 import { FieldWriteIdAllocator } from '../../src/core/document/merge/edit-field-versions.ts';
+import { revisionDigestUnderRules } from '../../src/core/document/merge/field-rule-flags.ts';
 import type { FieldRules } from '../../src/core/document/merge/field-rules.ts';
+import { writeIdOfRevision } from '../../src/core/document/merge/field-versions.ts';
 import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
 import type { Settings } from '../../src/sdk/client/client.ts';
 import type { DeviceDocumentEntry, DeviceWriteContext } from '../../src/sdk/device/core/document-entry.ts';
@@ -699,6 +706,59 @@ describe('a dishonest device', () => {
     change(fieldVersions);
     return { ...revision, marks: JSON.stringify(fieldVersions) };
   };
+
+  it.each([undefined, fields])('meets no assertion with any parents and field versions, under %j', async (rules) => {
+    const board = await Board.open('multi-leader', rules, '');
+    const digest = revisionDigestUnderRules(sha256Digest128, rules);
+    /** `#3` stands for the write of the fourth revision. */
+    const write = fc.nat(7).map((at) => `#${at}`);
+    const [writes, amount] = [fc.array(write, { maxLength: 2 }), fc.nat(2)];
+    const byWrite = <Value>(value: fc.Arbitrary<Value>) => fc.dictionary(write, value, { maxKeys: 2 });
+    const tally = fc.record(
+      { runs: byWrite(amount), base: write, items: byWrite(fc.subarray([0, 1])) },
+      { requiredKeys: ['runs'] },
+    );
+    const vectorWith = (more: object) =>
+      fc.record({ heads: writes, past: writes, born: write, ...more }, { requiredKeys: ['heads', 'past'] });
+    const members = fc.dictionary(fc.constantFrom('at', 'votes', 'labels', '_attachments'), vectorWith({ tally }));
+    const value = fc.constantFrom<unknown>(undefined, 0, 1, ['x'], { inner: 1 });
+    const revision = fc.record({
+      from: fc.array(fc.nat(7), { minLength: 1, maxLength: 3 }),
+      deleted: fc.constantFrom(false, false, false, true),
+      content: fc.record({ at: value, votes: value, labels: value }),
+      versions: fc.option(
+        vectorWith({
+          members,
+          origin: write,
+          times: byWrite(amount),
+          isDeletion: fc.boolean(),
+          dropped: vectorWith({ members }),
+        }),
+      ),
+    });
+    const property = fc.asyncProperty(fc.array(revision, { maxLength: 7 }), async (revisions) => {
+      const { ann } = await board.card();
+      const [{ id }, known] = [ann.entry, [ann.entry.versions[0]!.rev]];
+      const knownAt = (at: number) => known[at % known.length]!;
+      for (const { content, deleted, from, versions } of revisions) {
+        const parents = [...new Set(from.map(knownAt))].sort((a, b) => generationOf(b) - generationOf(a));
+        const body = Buffer.from(canonicalDocumentBodyOf(content));
+        const rev = deriveRevisionId({ parents, body, deleted, attachmentDigests: [] }, digest);
+        known.push(rev);
+        const marks = JSON.stringify(versions).replace(/#(\d)/g, (_, at) =>
+          writeIdOfRevision(knownAt(at), sha256Digest128),
+        );
+        const merges = parents.length > 1 ? { [rev]: { parents } } : {};
+        const device = { user: 'ben', fields: true, marks: { [`${rev} ${id}`]: marks }, merges };
+        const _revisions = { start: generationOf(rev), ids: [rev, parents[0]!].map(revisionDigestOf) };
+        const docs = [{ ...content, _id: id, _deleted: deleted, _revisions }];
+        const rows = await json('ben', 'POST', `${board.name}/_bulk_docs`, { docs, new_edits: false, device });
+        expect(rows).toBeOneOf([[], [expect.objectContaining({ error: 'forbidden' })]]);
+      }
+      expect((await ann.edit(vote).sync()).entry).toMatchObject({ unsent: undefined, refused: undefined });
+    });
+    await fc.assert(property, { numRuns: sizeOfRun(25, 500) });
+  });
 
   it('cannot undo a protected change by a merge, a deletion of its side, or a refused parent', async () => {
     const board = await Board.open(strategy, fields);

@@ -241,12 +241,14 @@ function differingAtNewWrites(
 function sourcesOf(graph: RevisionGraph, leaves: readonly RevisionId[]): Map<RevisionId, RevisionId[]> | undefined {
   const sources = new Map<RevisionId, RevisionId[]>();
   const descendants = new Map(leaves.map((leaf) => [leaf, new Set<RevisionId>()]));
+  const given = new Set(leaves);
   let hasRoot = false;
   for (const { parents, revision } of graph.nodes) {
     let own = descendants.get(revision);
     if (own === undefined) continue;
     descendants.delete(revision);
-    if (own.size !== 1) {
+    // In the review of a pushed revision, one of the given revisions may be an ancestor of another.
+    if (own.size !== 1 || given.has(revision)) {
       for (const descendant of own) sources.get(descendant)!.push(revision);
       sources.set(revision, []);
       if (descendants.size === 0 && !hasRoot) break;
