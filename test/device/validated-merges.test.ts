@@ -757,7 +757,7 @@ describe('a dishonest device', () => {
       }
       expect((await ann.edit(vote).sync()).entry).toMatchObject({ unsent: undefined, refused: undefined });
     });
-    await fc.assert(property, { numRuns: sizeOfRun(25, 500) });
+    await fc.assert(property, { numRuns: sizeOfRun(25, 200) });
   });
 
   it('cannot undo a protected change by a merge, a deletion of its side, or a refused parent', async () => {

@@ -10,6 +10,7 @@
  *     encode   writes only the added revision anew, in front of the bytes of the known graph
  */
 
+import { hasSameBytes } from '../same-content.ts';
 import {
   decodeRevisionGraph,
   encodeRevisionGraph,
@@ -48,7 +49,7 @@ export class LargeRevisionGraphCache {
   decode(bytes: Uint8Array): RevisionGraph {
     // A large graph with ordinary digests has more bytes than this.
     if (bytes.length < nodesMin * packedRevisionDigestBytes) return decodeRevisionGraph(bytes);
-    const same = this.#known.find((known) => isEqual(known.bytes, bytes));
+    const same = this.#known.find((known) => hasSameBytes(known.bytes, bytes));
     if (same !== undefined) return same.graph;
     const graph = decodeRevisionGraph(bytes);
     // The bytes may be part of a much longer buffer, which a copy does not keep in memory.
@@ -70,10 +71,4 @@ export class LargeRevisionGraphCache {
 /** Whether a graph equals the other one with one more revision in front. */
 function isGrownFrom({ nodes }: RevisionGraph, { nodes: before }: RevisionGraph): boolean {
   return nodes.length === before.length + 1 && before.every((node, index) => nodes[index + 1] === node);
-}
-
-function isEqual(a: Uint8Array, b: Uint8Array): boolean {
-  if (a.length !== b.length) return false;
-  for (let index = 0; index < a.length; index++) if (a[index] !== b[index]) return false;
-  return true;
 }

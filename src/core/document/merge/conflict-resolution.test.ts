@@ -77,6 +77,12 @@ describe('last write wins', () => {
     expect(resolve('last-write-wins', [a, { ...b, stamp: undefined }])).toEqual({ kind: 'kept' });
   });
 
+  it('keeps a side without a stamp that has only corrected the type of an attachment', () => {
+    const file = attachment('photo', 'x');
+    const corrected = leaf('2-a', {}, { attachments: [{ ...file, contentType: 'image/png' }] });
+    expect(resolve('last-write-wins', [corrected, leaf('2-b', {}, { attachments: [file] })])).toEqual({ kind: 'kept' });
+  });
+
   it('lets a later deletion win, and an earlier one lose without a trace', () => {
     const live = leaf('2-a', {}, { stamp: at(5) });
     const tombstone = (ms: number) => leaf('2-b', {}, { deleted: true, stamp: at(ms) });

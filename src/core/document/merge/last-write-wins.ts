@@ -21,6 +21,7 @@ import { assert } from '../../errors/errors.ts';
 import type { DigestFunction } from '../graph/revision.ts';
 import { compareLeavesByWinnerRule } from '../graph/winner.ts';
 import { compareHlcStamps, type HlcStamp, parseHlcStampAuthor } from '../hlc-stamp.ts';
+import { hasSameContent } from '../same-content.ts';
 import {
   type ConflictResolution,
   createMergeRevision,
@@ -40,9 +41,12 @@ export function mergeByLastWriteWins(leaves: readonly ResolvableLeaf[], digest: 
   const rivals = timed.filter((leaf) => !leaf.deleted || leaf === latest);
   if (latest && rivals.length > 1) return createMergeRevision(rivals, latest, latest.stamp, digest);
   const live = ordered.filter(({ deleted }) => !deleted);
-  if (live.length < 2) return { kind: 'settled' };
+  const [best, ...others] = live;
+  if (!best || others.length === 0) return { kind: 'settled' };
   // Sides that say the same need no order. Their merge has no time, because the time of one of them is not known.
-  return haveSameContent(live) ? createMergeRevision(live, live[0]!, undefined, digest) : { kind: 'kept' };
+  return others.every((side) => hasSameContent(side, best))
+    ? createMergeRevision(live, best, undefined, digest)
+    : { kind: 'kept' };
 }
 
 /**
@@ -57,7 +61,7 @@ export function resolveByLastWriteWins(leaves: readonly ResolvableLeaf[], digest
   const [best, ...others] = sides;
   assert(best, 'the parents of a merge are leaves');
   const isRepeated = resolution.revision.stamp === (hasTime(best) ? best.stamp : undefined);
-  return isRepeated && haveSameContent(sides)
+  return isRepeated && others.every((side) => compareContents(side, best) === 0)
     ? { kind: 'ended', revisions: others.map(({ revision }) => revision) }
     : resolution;
 }
@@ -65,10 +69,6 @@ export function resolveByLastWriteWins(leaves: readonly ResolvableLeaf[], digest
 function hasTime(leaf: ResolvableLeaf): leaf is ResolvableLeaf & { readonly stamp: HlcStamp } {
   const author = leaf.stamp && parseHlcStampAuthor(leaf.stamp);
   return author !== undefined && !author.isArrivalTime && author.deletes !== 'side';
-}
-
-function haveSameContent(leaves: readonly ResolvableLeaf[]): boolean {
-  return leaves.slice(1).every((leaf) => compareContents(leaf, leaves[0]!) === 0);
 }
 
 /** An arbitrary order that all replicas share (invariant 3). An edit comes after a deletion. */

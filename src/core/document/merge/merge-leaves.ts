@@ -24,6 +24,7 @@ import { compareLeavesByWinnerRule } from '../graph/winner.ts';
 import { compareHlcStamps } from '../hlc-stamp.ts';
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import type { JsonObject } from '../json/json-values.ts';
+import { hasSameContent } from '../same-content.ts';
 import { descendsFromTextMerge, digestWithTextMergeFlag } from '../text/text-merge-flag.ts';
 import {
   type ConflictResolution,
@@ -397,11 +398,4 @@ function latestStamp(sides: readonly Side[]): ResolvableLeaf['stamp'] {
     .flatMap(({ leaf }) => leaf.stamp ?? [])
     .sort(compareHlcStamps)
     .at(-1);
-}
-
-export function hasSameContent(a: ResolvableLeaf, b: Pick<ResolvableLeaf, 'attachments' | 'body'>): boolean {
-  const isEqual = a.body.length === b.body.length && a.body.every((byte, at) => byte === b.body[at]);
-  const filesOf = ({ attachments }: typeof b) =>
-    String(attachments.map(({ blob, contentType, name }) => canonicalStoredJson([name, blob, contentType])).sort());
-  return isEqual && filesOf(a) === filesOf(b);
 }

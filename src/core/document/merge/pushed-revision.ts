@@ -17,6 +17,7 @@ import type { RevisionPath } from '../document.ts';
 import { formatRevisionId, generationOf, type RevisionId } from '../graph/revision.ts';
 import { findRevisionGraphNode, isLeafRevision, revisionGraphNodeOf } from '../graph/revision-graph.ts';
 import { isJsonObject } from '../json/json-values.ts';
+import { hasSameContent } from '../same-content.ts';
 import { checkPushedFieldVersions } from './checked-field-versions.ts';
 import type { MultiParentRevision, ResolvableLeaf } from './conflict-resolution.ts';
 import { type Detour, type DetourCheck, type DetourResult, planDetourChecks } from './detours.ts';
@@ -35,7 +36,7 @@ import {
   versionedSubfieldOf,
   writeIdOfRevision,
 } from './field-versions.ts';
-import { hasSameContent, type LeafMergeInput, mergeConflictingLeaves } from './merge-leaves.ts';
+import { type LeafMergeInput, mergeConflictingLeaves } from './merge-leaves.ts';
 import { contentOfOutline } from './outlined-content.ts';
 import { withStoredTallies } from './ruled-revisions.ts';
 import { formatTallies } from './tallied-fields.ts';

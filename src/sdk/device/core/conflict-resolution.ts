@@ -12,7 +12,8 @@ import { isLeafRevision } from '../../../core/document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf } from '../../../core/document/graph/tree-projection.ts';
 import type { MultiParentRevision } from '../../../core/document/merge/conflict-resolution.ts';
 import { decodeFieldVersions } from '../../../core/document/merge/field-versions.ts';
-import { hasSameContent, mergeConflictingLeaves } from '../../../core/document/merge/merge-leaves.ts';
+import { mergeConflictingLeaves } from '../../../core/document/merge/merge-leaves.ts';
+import { hasSameContent } from '../../../core/document/same-content.ts';
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import {
   type DeviceDocumentEntry,

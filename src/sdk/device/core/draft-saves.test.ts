@@ -35,8 +35,10 @@ it.each([
 it('a draft that is typed back before any node has its saves leaves no revision', () => {
   const context = { digest, rule: undefined, ms: 0, user: 'ann', writer: 'ann' };
   const [rev, seen, wanted] = ['1-a' as RevisionId, '{"n":0}', '{"n":1}'];
-  const before: DeviceDocumentEntry = { id: 'a', history: rev, sides: 1, versions: [{ rev, body: seen }] };
+  const attachments = [{ name: 'photo', blob: 'x', contentType: 'image/png', length: 1, digest: 'md5-x', revpos: 1 }];
+  const before: DeviceDocumentEntry = { id: 'a', history: rev, sides: 1, versions: [{ rev, body: seen, attachments }] };
   const typed = applyDraftSaveToDeviceEntry(before, { id: 'a', rev, seen, wanted, step: ['draft', 1] }, context);
   const back = { id: 'a', rev: typed.rev, seen: wanted, wanted: seen, step: ['draft', 2] as const };
-  expect(applyDraftSaveToDeviceEntry(typed.entry, back, context).entry).toMatchObject({ ...before, unsent: undefined });
+  const stored = JSON.parse(JSON.stringify(typed.entry));
+  expect(applyDraftSaveToDeviceEntry(stored, back, context).entry).toMatchObject({ ...before, unsent: undefined });
 });

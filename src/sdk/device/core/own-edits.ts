@@ -5,6 +5,7 @@
  */
 
 import { generationOf } from '../../../core/document/graph/revision.ts';
+import { hasSameAttachments } from '../../../core/document/same-content.ts';
 import { hashOfFieldValue, listChangedFields, writableFieldsOf } from './changed-fields.ts';
 import {
   type DeviceDocumentEntry,
@@ -55,15 +56,13 @@ function timeOfParent({ unsent }: DeviceDocumentEntry, { isUnchanged, ms, rev }:
 }
 
 export function changesNothing(entry: DeviceDocumentEntry, edit: DeviceEdit): boolean {
-  const { attachments = [], body, deleted, parents } = edit;
+  const { attachments, body, deleted, parents } = edit;
   const parent = findRevisionInDeviceEntry(entry, parents[0]);
-  const kept = parent?.attachments ?? [];
   return (
     entry.sides > 0 &&
     !deleted &&
     parents.length === 1 &&
     body === parent?.body &&
-    attachments.length === kept.length &&
-    attachments.every((stub) => kept.includes(stub))
+    hasSameAttachments(attachments, parent.attachments)
   );
 }

@@ -15,6 +15,7 @@ import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
 import { documentRuleScope, ruleScopeAtPath } from '../../../core/document/merge/field-rules.ts';
 import { decodeFieldVersions, emptyVersionVector } from '../../../core/document/merge/field-versions.ts';
 import { formatTallies } from '../../../core/document/merge/tallied-fields.ts';
+import { hasSameAttachments } from '../../../core/document/same-content.ts';
 import { parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
 import {
   type ChangedField,
@@ -47,7 +48,7 @@ export function findOverwrittenSides(
       const holders = descendantLeavesOf(graph, write.rev).map(({ revision }) => revision);
       return holders.includes(side.rev) && !holders.includes(parent.rev);
     };
-    return differences.length > 0 && differences.every(isOwn) && hiddenStateOf(side) === hiddenStateOf(parent);
+    return differences.length > 0 && differences.every(isOwn) && hasSameHiddenState(side, parent);
   };
   // The first parent of a revision has the highest generation.
   return deviceEntryLiveLeaves(entry)
@@ -56,9 +57,10 @@ export function findOverwrittenSides(
 }
 
 /** Sides may be in conflict about these although their bodies are equal. */
-function hiddenStateOf({ attachments = [], marks: fieldVersions = '{}' }: SyncedRevision): string {
-  const tallies = formatTallies(decodeFieldVersions(fieldVersions) ?? emptyVersionVector);
-  return tallies + attachments.map(({ blob, name }) => blob + name).sort();
+function hasSameHiddenState(a: SyncedRevision, b: SyncedRevision): boolean {
+  const talliesOf = ({ marks: fieldVersions = '{}' }: SyncedRevision) =>
+    formatTallies(decodeFieldVersions(fieldVersions) ?? emptyVersionVector);
+  return talliesOf(a) === talliesOf(b) && hasSameAttachments(a.attachments, b.attachments);
 }
 
 /** The body that the person saw, with the values that nobody but this device has written since, in fields that the save sets. */

@@ -13,10 +13,10 @@ import {
   type RevisionGraph,
   type RevisionGraphNode,
 } from '../../../core/document/graph/revision-graph.ts';
+import { hasSameAttachments } from '../../../core/document/same-content.ts';
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import {
   type DeviceDocumentEntry,
-  type DeviceDocumentVersion,
   type DeviceWriteContext,
   deviceEntryLiveLeaves,
   findRevisionInDeviceEntry,
@@ -90,9 +90,8 @@ function redoEdit(
   const edit = versionInDeviceEntry(former, node.revision);
   const seen = findRevisionInDeviceEntry(former, edits.at(-1)!.parents[0]);
   const side = deviceEntryLiveLeaves(entry).find(({ isOwn }) => isOwn);
-  const filesOf = ({ attachments = [] }: DeviceDocumentVersion) =>
-    String(attachments.map(({ blob, name }) => blob + name));
-  if (!side || !seen || node.deleted || node.parents.length > 1 || filesOf(edit) !== filesOf(seen)) return undefined;
+  if (!side || !seen || node.deleted || node.parents.length > 1) return undefined;
+  if (!hasSameAttachments(edit.attachments, seen.attachments)) return undefined;
   const body = mergedInto(side.body, { seen: seen.body, wanted: edit.body }, context);
   if (body === undefined) return undefined;
   const again = withReturnedValues(

@@ -5,6 +5,7 @@
 
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import { findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
+import { hasSameContent } from '../../../core/document/same-content.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
 import { readRevisionBodyInBatch } from './edited-revision.ts';
@@ -19,8 +20,5 @@ export function findRepeatedRecord(
 ): RevisionBodyRecord | undefined {
   if (findRevisionGraphNode(head.graph, revision)?.deleted !== false) return undefined;
   const record = readUnlessDamaged(() => readRevisionBodyInBatch(batch, head, revision));
-  const filesOf = ({ attachments }: RevisionBodyRecord) =>
-    JSON.stringify(attachments.map(({ blob, contentType, name }) => [name, blob, contentType]));
-  const isSame = record && Buffer.compare(record.body, content.body) === 0 && filesOf(record) === filesOf(content);
-  return isSame ? record : undefined;
+  return record && hasSameContent(record, content) ? record : undefined;
 }

@@ -1,0 +1,21 @@
+/** The one test by which nodes and devices tell whether two revisions show the same body and attachments. */
+
+import type { AttachmentStub } from './document.ts';
+import type { RevisionBodyAndAttachments } from './merge/field-versions.ts';
+
+export function hasSameContent(a: RevisionBodyAndAttachments, b: RevisionBodyAndAttachments): boolean {
+  return hasSameBytes(a.body, b.body) && hasSameAttachments(a.attachments, b.attachments);
+}
+
+/** The type counts, because an edit may correct nothing else. The order and `revpos` do not, because replicas differ in them. */
+export function hasSameAttachments(a: readonly AttachmentStub[] = [], b: readonly AttachmentStub[] = []): boolean {
+  const keyOf = (stubs: typeof a) =>
+    String(stubs.map(({ blob, contentType, name }) => JSON.stringify([name, blob, contentType])).sort());
+  return a.length === b.length && keyOf(a) === keyOf(b);
+}
+
+export function hasSameBytes(a: Uint8Array, b: Uint8Array): boolean {
+  if (a.length !== b.length) return false;
+  for (let index = 0; index < a.length; index++) if (a[index] !== b[index]) return false;
+  return true;
+}
