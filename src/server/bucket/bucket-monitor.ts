@@ -1,12 +1,8 @@
 /**
  * Finds out whether this node may put contents into its bucket, and tells the operator why not. node-bucket.ts asks it.
  *
- * 1. The leader records the bucket in the cluster's log once every member has the same one (member-check.ts). So no replica ever
- *    gets a record of a content that its release cannot read.
- * 2. The leader then claims the bucket, unless another cluster has (owner-object.ts). The claim counts once every member has found
- *    it there, because one path or address may lead to another store on each machine.
- * 3. A node uploads only while its bucket is the recorded one, the claim counts, and its last probe has found this cluster as the owner.
- * 4. A node that has seen the record raises the format of its data directory before its first upload.
+ * The monitor reads the cluster's record, probes the bucket and checks the members. core/state.ts names the state that follows, and
+ * core/next-step.ts chooses what the monitor does next.
  */
 
 import { OptionsError } from '../../core/config/config.ts';
@@ -17,23 +13,35 @@ import type { Clock, RandomSource } from '../../core/runtime/ports.ts';
 import { TimerGroup } from '../../core/runtime/timer-group.ts';
 import type { PeerInbox } from '../../replication/peers/inbox.ts';
 import type { PeerRequester } from '../../replication/peers/typed-requests.ts';
-import type { BucketState, BucketStatus } from '../../replication/services/bucket.ts';
+import type { BucketStatus } from '../../replication/services/bucket.ts';
 import type { ClusterServices } from '../../replication/services/node-services.ts';
 import type { Databases } from '../../storage/database/databases.ts';
 import { type ObjectStore, ObjectStoreError } from '../../storage/objects/object-store.ts';
 import { BucketConnection } from './bucket-connection.ts';
-import { type BucketRecord, readBucketRecord, type StoredBucketRecord, writeBucketRecord } from './bucket-record.ts';
-import { bucketLocationPeerRequest, type CheckedPeer, explainSharedStore, findBucketBlocker } from './member-check.ts';
-import { type BucketOwner, readBucketOwner, writeBucketOwner } from './owner-object.ts';
+import { readBucketRecord, type StoredBucketRecord, writeBucketRecord } from './bucket-record.ts';
+import {
+  type BucketLeaderStep,
+  type BucketMemberCheck,
+  chooseBucketLeaderStep,
+  chooseBucketMemberCheck,
+  chooseBucketMonitorPace,
+} from './core/next-step.ts';
+import { type BucketObservation, type BucketOwner, type BucketRecord, ownsBucket } from './core/observation.ts';
+import { describeBucket, explainBucketMismatch, explainForeignBucket } from './core/state.ts';
+import { bucketLocationPeerRequest, type CheckedPeer, findBucketBlocker } from './member-check.ts';
+import { readBucketOwner, writeBucketOwner } from './owner-object.ts';
 
-const pauseMs = { waiting: 250, waitingLong: 5_000, failing: 1_000, steady: 60_000 } as const;
-/** A wait that outlasts so many runs needs the operator. */
-const quickRunsMax = 40;
+const nextRuns = {
+  waiting: { afterMs: 250 },
+  waitingLong: { afterMs: 5_000 },
+  failing: { afterMs: 1_000 },
+  steady: { beatMs: 60_000 },
+  idle: undefined,
+} as const;
 /** The first uploads into a new cluster wait so long for its record. */
 const firstUploadWaitMs = 2_000;
 /** Another command, or the claim of the leader, may change the record at the same moment. */
 const recordAttemptsMax = 10;
-const takeOverAdvice = '`tercet attachments take-over`';
 
 export interface BucketMonitorContext {
   readonly self: string;
@@ -79,7 +87,7 @@ export class BucketMonitor {
       run: () => this.#run(),
       onFailure: (err) =>
         log[err instanceof TercetError ? 'info' : 'error']({ err }, 'the bucket was not recorded yet'),
-      backoff: { firstMs: pauseMs.failing },
+      backoff: { firstMs: nextRuns.failing.afterMs },
     });
     inbox.handleRequest(bucketLocationPeerRequest, (_, { claim }) => {
       const found = this.#owner?.claim?.id;
@@ -94,7 +102,7 @@ export class BucketMonitor {
 
   /**
    * A node that has used its bucket starts without it, because an expired token or the page of a proxy looks like a wrong option.
-   * Invariant 3 keeps it from writing there meanwhile.
+   * Invariant 1 of core/state.ts keeps it from writing there meanwhile.
    * @throws OptionsError if the cluster has no bucket yet and this one fails, or if it has another one and this one refuses
    */
   async start(): Promise<void> {
@@ -120,46 +128,16 @@ export class BucketMonitor {
   }
 
   describe(): Pick<BucketStatus, 'problem' | 'state'> {
-    const [record, connection] = [this.#record, this.connection];
-    const state = (name: BucketState, problem?: string) => ({ state: name, problem });
-    if (this.#isWitness) return state('none');
-    if (connection === undefined) {
-      if (record === undefined) return state('none');
-      return record.acceptsUploads ? state('unconfigured', this.explainMismatch()) : state('paused');
-    }
-    const { location } = connection.store;
-    if (this.explainMismatch() !== undefined) return state('unconfigured', this.explainMismatch());
-    if (connection.outage !== undefined) return state('failing', connection.outage.message);
-    if (record === undefined) {
-      const blocker = this.#blocker ?? 'The leader has to record it.';
-      return state('waiting', `The cluster does not use ${location} yet. ${blocker}`);
-    }
-    if (!record.acceptsUploads) {
-      const remedy =
-        'Run `tercet attachments move` to use it again. To give it up, finish the move, sweep until it is empty, and only then start the nodes without --attachments.';
-      return state('paused', `${location} takes no new contents since \`tercet attachments move --back\`. ${remedy}`);
-    }
-    if (this.#explainForeign() !== undefined) return state('foreign', this.#explainForeign());
-    if (connection.writeFailure !== undefined) return state('failing', connection.writeFailure.message);
-    if (record.isClaimed) return state('active');
-    return state(
-      'waiting',
-      `The cluster does not use ${location} yet. ${this.#blocker ?? 'The leader has to claim it.'}`,
-    );
+    return this.#isWitness ? { state: 'none', problem: undefined } : describeBucket(this.#observe());
   }
 
-  /** Undefined unless the cluster has a bucket that this node was not given. */
   explainMismatch(): string | undefined {
-    const [theirs, own] = [this.#record?.location, this.connection?.store.location];
-    if (theirs === undefined || theirs === own) return undefined;
-    const what = `The cluster keeps attachments in ${theirs}, and this node has ${own ?? 'no bucket'}`;
-    const moved = own === undefined ? '' : ` If all objects were copied to ${own}, run ${takeOverAdvice}.`;
-    return `${what}: start it with --attachments ${theirs}.${moved}`;
+    return explainBucketMismatch(this.#observe());
   }
 
   /** Undefined unless this node seems to look into another store than the cluster's. */
   explainOtherStore(): string | undefined {
-    return this.explainMismatch() ?? (this.#owner === undefined ? this.#explainForeign() : undefined);
+    return this.explainMismatch() ?? (this.#owner === undefined ? explainForeignBucket(this.#observe()) : undefined);
   }
 
   async mayUpload(): Promise<boolean> {
@@ -180,8 +158,8 @@ export class BucketMonitor {
   async ownedStore(): Promise<ObjectStore> {
     const store = this.store();
     await this.#probeOwner().catch(throwAsUnavailable);
-    if (this.#isOwner) return store;
-    throw failure('precondition_failed', this.#explainForeign() ?? this.describe().problem);
+    if (ownsBucket(this.#observe())) return store;
+    throw failure('precondition_failed', explainForeignBucket(this.#observe()) ?? this.describe().problem);
   }
 
   async setAcceptsUploads(acceptsUploads: boolean): Promise<void> {
@@ -219,38 +197,32 @@ export class BucketMonitor {
     try {
       await this.#readRecord();
       if (this.#record !== undefined || this.connection?.outage !== undefined) await this.#probe();
-      const location = this.connection?.store.location;
-      const claim = this.#record?.isClaimed === false && this.#isOwner ? this.#record.id : undefined;
-      const isAsking = location !== undefined && (this.#record === undefined || claim !== undefined);
-      this.#blocker = isAsking ? await this.#findBlocker({ location, claim }) : undefined;
-      if (this.#context.cluster().status().role === 'leader') await this.#lead(claim);
+      const check = chooseBucketMemberCheck(this.#observe());
+      this.#blocker = check && (await this.#findBlocker(check));
+      if (this.#context.cluster().status().role === 'leader')
+        await this.#lead(chooseBucketLeaderStep(this.#observe(), check));
     } finally {
       this.#announce();
     }
-    const { state } = this.describe();
-    this.#waitingRuns = state === 'waiting' ? this.#waitingRuns + 1 : 0;
-    if (state === 'waiting')
-      return { afterMs: this.#waitingRuns > quickRunsMax ? pauseMs.waitingLong : pauseMs.waiting };
-    const isRecordDue = this.#record && (!this.#stored || this.#record.cluster !== this.#context.clusterUuid);
-    if (state === 'failing' || this.connection?.outage || isRecordDue) return { afterMs: pauseMs.failing };
-    return this.connection && { beatMs: pauseMs.steady };
+    this.#waitingRuns = this.describe().state === 'waiting' ? this.#waitingRuns + 1 : 0;
+    return nextRuns[chooseBucketMonitorPace(this.#observe(), this.#waitingRuns)];
   }
 
-  /** Invariants 1 and 2. Each step wakes the task for the next one. @param asked the claim about which the members were asked */
-  async #lead(asked: string | undefined): Promise<void> {
+  /** Each step wakes the task for the next one. */
+  async #lead(step: BucketLeaderStep): Promise<void> {
     const { clusterUuid: cluster, random } = this.#context;
-    const [record, location] = [this.#record, this.connection?.store.location];
-    const unclaimed = () => ({ cluster, id: random.hex(16), isClaimed: false });
-    if (record === undefined) {
-      if (location !== undefined && this.#blocker === undefined)
-        await this.#writeRecord({ location, acceptsUploads: true, ...unclaimed() });
-    } else if (record.cluster !== cluster) await this.#writeRecord({ ...record, ...unclaimed() });
-    else if (this.#stored === undefined) await this.#writeRecord(record);
-    else if (!record.isClaimed && record.location === location && this.connection?.outage === undefined) {
-      if (this.#owner === undefined)
-        await this.#claim(1, record).then((isWon) => isWon && this.#task.wake(), leaveToConnection);
-      else if (asked === record.id && this.#blocker === undefined)
-        await this.#writeRecord({ ...record, isClaimed: true });
+    switch (step.kind) {
+      case 'none':
+        return;
+      case 'record':
+        return this.#writeRecord({ ...step.settings, cluster, id: random.hex(16), isClaimed: false });
+      case 'rewrite':
+        return this.#writeRecord(step.record);
+      case 'claim':
+        if (await this.#claim(1, step.record).catch(leaveToConnection)) this.#task.wake();
+        return;
+      case 'confirm':
+        return this.#writeRecord({ ...step.record, isClaimed: true });
     }
   }
 
@@ -259,7 +231,7 @@ export class BucketMonitor {
     await this.#probeOwner().catch(leaveToConnection);
     const { outage, writeFailure } = this.connection;
     // Putting the owner object again changes nothing. The first time, it shows a key that may only read before an upload does.
-    if (outage === undefined && (writeFailure !== undefined || !this.#hasWritten) && this.#isOwner)
+    if (outage === undefined && (writeFailure !== undefined || !this.#hasWritten) && ownsBucket(this.#observe()))
       await this.#claim(this.#owner!.generation, this.#record!).catch(leaveToConnection);
   }
 
@@ -282,24 +254,21 @@ export class BucketMonitor {
     return !this.#context.cluster().hasDocuments();
   }
 
-  get #isOwner(): boolean {
-    const claim = this.#owner?.claim;
-    return claim?.cluster === this.#context.clusterUuid && claim.id === this.#record?.id;
+  /** Commands and uploads run beside the task, so an observation holds only until the next `await`. */
+  #observe(): BucketObservation {
+    return {
+      clusterUuid: this.#context.clusterUuid,
+      location: this.connection?.store.location,
+      record: this.#record,
+      isRecordStored: this.#stored !== undefined,
+      owner: this.#owner,
+      outage: this.connection?.outage?.message,
+      writeFailure: this.connection?.writeFailure?.message,
+      blocker: this.#blocker,
+    };
   }
 
-  #explainForeign(): string | undefined {
-    if (this.#isOwner || this.#record === undefined) return undefined;
-    const { location } = this.#record;
-    if (this.#owner === undefined) {
-      const remedy = `${explainSharedStore(location)} If the bucket was emptied, run ${takeOverAdvice}.`;
-      return this.#record.isClaimed ? `${location} has no owner object, so this node only reads. ${remedy}` : undefined;
-    }
-    const other = `another cluster (${this.#owner.claim?.cluster ?? 'its owner object is damaged'})`;
-    const remedy = `Run ${takeOverAdvice} after giving this cluster a prefix of its own, or when the other one is gone for good.`;
-    return `${location} belongs to ${other}, so this one only reads. ${remedy}`;
-  }
-
-  #findBlocker(bucket: Parameters<typeof findBucketBlocker>[2]): Promise<string | undefined> {
+  #findBlocker(bucket: BucketMemberCheck): Promise<string | undefined> {
     const { cluster, peers, self, transport } = this.#context;
     const roles = new Map<string, CheckedPeer['role']>(peers().map((name) => [name, 'waiting']));
     for (const { kind, name } of cluster().status().members)
@@ -324,7 +293,7 @@ export class BucketMonitor {
   }
 
   async #readRecord(): Promise<void> {
-    // Invariant 4.
+    // The node raises the format of its data directory before the record can allow an upload.
     if (this.#record === undefined && this.#tryReadRecord() !== undefined) {
       this.#raising ??= this.#context.onFirstRecord().finally(() => {
         this.#raising = undefined;

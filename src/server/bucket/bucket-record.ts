@@ -6,17 +6,7 @@
 import { failure } from '../../core/errors/errors.ts';
 import type { Databases } from '../../storage/database/databases.ts';
 import { bucketRecordDocumentId } from '../../storage/database/settings-document.ts';
-
-export interface BucketRecord {
-  readonly location: string;
-  /** The uuid of the cluster that made the record. A copy of a data directory that became a cluster of its own has another one. */
-  readonly cluster: string;
-  /** Random, because two clusters may have one uuid. The cluster owns the bucket while the owner object has this id. */
-  readonly id: string;
-  /** All members have found the owner object once. A node that finds none after that has another store than its peers. */
-  readonly isClaimed: boolean;
-  readonly acceptsUploads: boolean;
-}
+import type { BucketRecord } from './core/observation.ts';
 
 export interface StoredBucketRecord {
   readonly revision: string;

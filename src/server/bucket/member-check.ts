@@ -3,6 +3,8 @@
 import { json } from '../../replication/peers/json-shapes.ts';
 import { PeerRequestError } from '../../replication/peers/peer-link.ts';
 import { declarePeerRequest, type PeerRequester, sendPeerRequest } from '../../replication/peers/typed-requests.ts';
+import type { BucketMemberCheck } from './core/next-step.ts';
+import { explainSharedStore } from './core/state.ts';
 
 export const bucketLocationPeerRequest = declarePeerRequest('bucketLocation', {
   /** `claim`: the id in the owner object, as the node has last read it. */
@@ -17,14 +19,11 @@ export interface CheckedPeer {
   readonly role: 'replica' | 'witness' | 'waiting';
 }
 
-/**
- * A sentence about the first node that holds the bucket up. Undefined: there is none.
- * @param claim the id that each replica must have found in the owner object. Equal locations may still be different stores.
- */
+/** A sentence about the first node that holds the bucket up. Undefined: there is none. */
 export async function findBucketBlocker(
   transport: PeerRequester,
   peers: readonly CheckedPeer[],
-  { claim, location }: { readonly location: string; readonly claim?: string | undefined },
+  { claim, location }: BucketMemberCheck,
 ): Promise<string | undefined> {
   const check = async ({ name, role }: CheckedPeer) => {
     try {
@@ -41,10 +40,4 @@ export async function findBucketBlocker(
     }
   };
   return (await Promise.all(peers.map(check))).find((blocker) => blocker !== undefined);
-}
-
-export function explainSharedStore(location: string): string {
-  return location.startsWith('s3://')
-    ? 'The --s3-endpoint of all nodes has to lead to one store.'
-    : 'A directory works only if all nodes share it.';
 }

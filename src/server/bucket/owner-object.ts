@@ -5,15 +5,9 @@
  */
 
 import type { ObjectRequestOptions, ObjectStore } from '../../storage/objects/object-store.ts';
-import type { BucketRecord } from './bucket-record.ts';
+import type { BucketOwner } from './core/observation.ts';
 
 const prefix = 'owner/';
-
-export interface BucketOwner {
-  readonly generation: number;
-  /** Undefined: the object is damaged. */
-  readonly claim: Pick<BucketRecord, 'cluster' | 'id'> | undefined;
-}
 
 export async function readBucketOwner(
   store: ObjectStore,
