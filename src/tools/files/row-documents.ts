@@ -103,9 +103,30 @@ export function createDuplicateIdDetector(
   };
 }
 
+type RenamedField = readonly [name: string, text: string];
+
 interface ConvertedRow {
   readonly row: ImportDocumentOrDiagnostic;
-  readonly renamed?: readonly (readonly [name: string, text: string])[];
+  readonly renamed?: readonly RenamedField[];
+}
+
+interface RowContent {
+  readonly kind: 'content';
+  readonly fields: Map<string, unknown>;
+  readonly renamed: readonly RenamedField[];
+}
+
+interface Rejection {
+  readonly kind: 'rejected';
+  readonly text: string;
+  readonly option?: ImportRowDiagnostic['option'];
+}
+
+/** The places besides `_id` that may hold the id of a row. */
+interface IdSources {
+  /** The field that the options name. */
+  readonly idField: string | undefined;
+  readonly key: RawImportRow['key'];
 }
 
 function documentOf(
@@ -113,51 +134,20 @@ function documentOf(
   options: ImportFileOptions,
   idOfContent: (content: JsonObject) => string,
 ): ConvertedRow {
-  const { withoutAttachments } = options;
-  const idField = key !== undefined && options.id === keyOfRow ? undefined : options.id;
   const bad = (...problem: [string, ImportRowDiagnostic['option']?]) => ({ row: rejectedImportRow(line, ...problem) });
   // A document with a revision does not come from MongoDB, so a field such as `$date` is its own.
   const given = isJsonObject(value) && '_rev' in value ? value : fromMongoExtendedJson(value);
   if (!isJsonObject(given)) return bad('The row is no JSON object.');
-  const { _attachments, _id, ...fields } = given;
-  const attachments = withoutAttachments ? undefined : _attachments;
-  if (
-    isJsonObject(attachments) &&
-    Object.values(attachments).some((one) => valueAtFieldPath(one, ['data']) === undefined)
-  )
-    return bad('The file names attachments of this document, but lacks their content.', 'withoutAttachments');
-  // A revision stands for one content under one id, so a changed document cannot keep it.
-  const keepsId = idField === undefined && (key === undefined || key === importIdOf(_id ?? key));
-  const keepsHistory = '_revisions' in given && keepsId && attachments === _attachments;
-  if (given._deleted === true && !keepsHistory) return bad('The row is a deletion, and an import deletes nothing.');
+  const sources = { key, idField: key !== undefined && options.id === keyOfRow ? undefined : options.id };
+  const content = contentOf(given, sources, options);
+  if (content.kind === 'rejected') return bad(content.text, content.option);
+  const chosen = chooseId(given, sources);
+  if (chosen.kind === 'rejected') return bad(chosen.text);
 
-  const content = new Map(Object.entries(fields));
-  const formerId = _id === undefined ? key : _id;
-  if (!keepsId && idField !== '_id' && formerId !== undefined) content.set('_id', formerId);
-  const allowed = new Set(bodyFieldNamesOf(fields));
-  const renamed: [string, string][] = [];
-  for (const [name, fieldValue] of [...content]) {
-    if (allowed.has(name) || (keepsHistory && sourceOnlyFields.includes(name))) continue;
-    content.delete(name);
-    if (sourceOnlyFields.includes(name)) continue;
-    const free = withUnderscoresAtEnd(name);
-    const cause = `A field cannot begin with an underscore, so ${quoteForImportMessage(name)}`;
-    if (content.has(free) || free.startsWith('_')) return bad(`${cause} needs another name.`);
-    content.set(free, fieldValue);
-    renamed.push([name, `${cause} is stored as ${quoteForImportMessage(free)}.`]);
-  }
-  if (attachments !== undefined) content.set('_attachments', attachments);
-
-  const named =
-    idField === undefined
-      ? (key ?? _id)
-      : (valueAtFieldPath(given, [idField]) ?? valueAtFieldPath(given, idField.split('.')));
-  const hasId = named !== undefined && named !== null && named !== '';
-  if (!hasId && idField !== undefined) return bad(`The row has no ${quoteForImportMessage(idField)} for its id.`);
-  const body = Object.fromEntries(content);
-  const id = hasId ? importIdOf(named) : idOfContent(identity?.() ?? body);
-  if (id.startsWith('_') && !id.startsWith('_design/'))
-    return bad(`The id ${quoteForImportMessage(id)} begins with an underscore.`);
+  const { fields, renamed } = content;
+  const body = Object.fromEntries(fields);
+  const hasId = chosen.kind === 'named';
+  const id = hasId ? chosen.id : idOfContent(identity?.() ?? body);
   const document = { _id: id, ...body };
   const documentOver = (stored: JsonObject) => {
     // The revision protects fields such as `$date`, where the stored document has them as its own.
@@ -171,4 +161,75 @@ function documentOf(
     revision: revision ?? (typeof given._rev === 'string' ? given._rev : undefined),
   };
   return { row: { kind: 'document', line, id, hasId, document, over: over && documentOver, ...edited }, renamed };
+}
+
+/** The field that the options name comes first, then the key of the row, then its `_id`. */
+function chooseId(
+  given: JsonObject,
+  { idField, key }: IdSources,
+): { readonly kind: 'named'; readonly id: string } | { readonly kind: 'by_content' } | Rejection {
+  const named =
+    idField === undefined
+      ? (key ?? given._id)
+      : (valueAtFieldPath(given, [idField]) ?? valueAtFieldPath(given, idField.split('.')));
+  if (named === undefined || named === null || named === '') {
+    if (idField === undefined) return { kind: 'by_content' };
+    return { kind: 'rejected', text: `The row has no ${quoteForImportMessage(idField)} for its id.` };
+  }
+  const id = importIdOf(named);
+  if (id.startsWith('_') && !id.startsWith('_design/'))
+    return { kind: 'rejected', text: `The id ${quoteForImportMessage(id)} begins with an underscore.` };
+  return { kind: 'named', id };
+}
+
+/** The fields of the document, without its id. A row that gets another id keeps its former one as a field. */
+function contentOf(
+  given: JsonObject,
+  { idField, key }: IdSources,
+  { withoutAttachments }: ImportFileOptions,
+): RowContent | Rejection {
+  const { _attachments, _id, ...fields } = given;
+  const attachments = withoutAttachments ? undefined : _attachments;
+  if (hasStubs(attachments)) {
+    const text = 'The file names attachments of this document, but lacks their content.';
+    return { kind: 'rejected', text, option: 'withoutAttachments' };
+  }
+  // A revision stands for one content under one id, so a changed document cannot keep it.
+  const keepsId = idField === undefined && (key === undefined || key === importIdOf(_id ?? key));
+  const keepsHistory = '_revisions' in given && keepsId && attachments === _attachments;
+  if (given._deleted === true && !keepsHistory)
+    return { kind: 'rejected', text: 'The row is a deletion, and an import deletes nothing.' };
+
+  const formerId = _id === undefined ? key : _id;
+  const keepsFormerId = !keepsId && idField !== '_id' && formerId !== undefined;
+  const content = withStorableNames(keepsFormerId ? { ...fields, _id: formerId } : fields, { keepsHistory });
+  if (content.kind === 'content' && attachments !== undefined) content.fields.set('_attachments', attachments);
+  return content;
+}
+
+function hasStubs(attachments: unknown): boolean {
+  return (
+    isJsonObject(attachments) && Object.values(attachments).some((one) => valueAtFieldPath(one, ['data']) === undefined)
+  );
+}
+
+/** Fields such as `_rev` stay only with the history. Other reserved names get their underscores at the end. */
+function withStorableNames(
+  fields: JsonObject,
+  { keepsHistory }: { readonly keepsHistory: boolean },
+): RowContent | Rejection {
+  const content = new Map(Object.entries(fields));
+  const allowed = new Set(bodyFieldNamesOf(fields));
+  const renamed: RenamedField[] = [];
+  for (const [name, value] of [...content]) {
+    if (allowed.has(name) || (keepsHistory && sourceOnlyFields.includes(name))) continue;
+    content.delete(name);
+    if (sourceOnlyFields.includes(name)) continue;
+    const free = withUnderscoresAtEnd(name);
+    const cause = `A field cannot begin with an underscore, so ${quoteForImportMessage(name)}`;
+    if (content.has(free) || free.startsWith('_')) return { kind: 'rejected', text: `${cause} needs another name.` };
+    content.set(free, value);
+    renamed.push([name, `${cause} is stored as ${quoteForImportMessage(free)}.`]);
+  }
+  return { kind: 'content', fields: content, renamed };
 }
