@@ -12,7 +12,6 @@ import { peekAsyncIterator, withLineFeeds } from './byte-streams.ts';
 import { buildCsvDocument, type CsvItemPaths, csvItemPathsOf, editsOfCsvRowWithItems } from './csv-arrays.ts';
 import {
   type CsvColumnType,
-  createCsvVersionNumberDetector,
   csvColumnNameOf,
   type DecimalSeparator,
   flattenedFieldPaths,
@@ -27,12 +26,14 @@ import {
 import { learnCsvColumnTypes } from './csv-edits.ts';
 import { checkCsvHeader } from './csv-header.ts';
 import { type CsvDialect, type CsvRecord, csvRecordLineCount, parseCsvRecords } from './csv-records.ts';
+import { CsvWarnings } from './csv-warnings.ts';
 import {
   ImportExportError,
   type ImportFileOptions,
   type ImportRowDiagnostic,
   importRowWarning,
   quoteForImportMessage,
+  type RawImportRow,
   type RawImportRowOrDiagnostic,
   rejectedImportRow,
 } from './rows.ts';
@@ -48,7 +49,6 @@ export interface CsvLayout {
 const delimiters = [',', ';', '\t', '|'];
 /** Excel reads the delimiter from such a first line. */
 const delimiterLine = /^"?sep=(.)"?\n/i;
-const sumLabel = /^\s*(?:(?:grand |sub)?total|sum|합계|총계|소계):?\s*$/i;
 const sampleRowsMax = 10_000;
 const sampleLengthMax = 4_000_000;
 
@@ -124,12 +124,47 @@ interface ColumnFindings {
 /** @param knownDecimal undefined: the sample did not tell the decimal separator, so a later number may be ambiguous */
 function recordReader(
   layout: CsvLayout,
-  { itemPaths, paths, unsampled }: ColumnFindings,
+  findings: ColumnFindings,
   options: ImportFileOptions,
   knownDecimal: DecimalSeparator | undefined,
 ) {
   const { columns, decimal, delimiter } = layout;
-  let itemColumn = columns.find((_, at) => itemPaths.has(paths[at]!))?.name;
+  const { itemPaths, paths, unsampled } = findings;
+  const itemColumn = columns.find((_, at) => itemPaths.has(paths[at]!))?.name;
+  const warnings = new CsvWarnings({ columns, decimal, idColumn: options.id ?? '_id', itemColumn, unsampled });
+  const rowOf = rowBuilder(layout, findings, options);
+  return function* (record: CsvRecord): Generator<RawImportRowOrDiagnostic> {
+    const { cells } = record;
+    if (!fits(cells, columns.length, options)) return yield wrongWidth(record, columns.length);
+    yield* warnings.ofRow(record);
+    const fields: FieldPathAndValue[] = [];
+    const texts = new Map<readonly string[], string>();
+    for (const [at, { name, type }] of columns.entries()) {
+      const cell = cells[at] ?? '';
+      if (!hasContent(cell)) continue;
+      const value = parseCsvCell(cell, type, decimal);
+      fields.push([paths[at]!, value ?? unescapeCsvCell(cell)]);
+      if (type === 'ObjectId') texts.set(paths[at]!, unescapeCsvCell(cell));
+      if (isNumberOrExactNumber(value)) {
+        if (/[.,]/.test(cell)) knownDecimal ??= decimalOf([[cell]], [name], delimiter);
+        const lostZero = warnings.ofLostZero(record, at);
+        if (lostZero !== undefined) yield lostZero;
+      }
+      const surprise = warnings.ofType(record, at, value);
+      if (surprise !== undefined) yield surprise;
+    }
+    yield rowOf(record, fields, texts);
+  };
+}
+
+function wrongWidth({ cells, line }: CsvRecord, width: number): ImportRowDiagnostic {
+  const text = `The row has ${cells.length} ${cells.length === 1 ? 'cell' : 'cells'}, and the table has ${width} columns.`;
+  return rejectedImportRow(line, text, cells.length < width ? 'shortRows' : undefined);
+}
+
+/** A row says what it means as a new document, and over a stored one. `texts` has the whole cells of the `ObjectId` columns. */
+function rowBuilder(layout: CsvLayout, { itemPaths, paths }: ColumnFindings, options: ImportFileOptions) {
+  const { columns, decimal } = layout;
   // An export has the ids, and points in its numbers. Other files must be able to correct the types of an earlier import.
   const mayBeExport = columns.some(({ name }) => name === '_id') && options.decimal !== ',';
   const table = { columns, paths, decimal, options, storedTypes: new Map() };
@@ -140,56 +175,11 @@ function recordReader(
     itemPaths,
   );
   const revisionAt = columns.findIndex(({ name }) => name === '_rev');
-  const warned = new Set<string | RegExp>();
-  const lostZeros = columns.map(() => createCsvVersionNumberDetector(decimal));
-  return function* ({ cells, line }: CsvRecord): Generator<RawImportRowOrDiagnostic> {
-    if (!fits(cells, columns.length, options)) {
-      const text = `The row has ${cells.length} ${cells.length === 1 ? 'cell' : 'cells'}, and the table has ${columns.length} columns.`;
-      return yield rejectedImportRow(line, text, cells.length < columns.length ? 'shortRows' : undefined);
-    }
-    if (sumLabel.test(cells[0]!) && !warned.has(sumLabel)) {
-      warned.add(sumLabel);
-      yield importRowWarning(line, 'The row may be a sum of other rows. It becomes a document too.');
-    }
-    if (itemColumn !== undefined) {
-      const text = `Columns such as ${quoteForImportMessage(itemColumn)} become arrays. A backslash before the bracket keeps the name.`;
-      itemColumn = undefined;
-      yield importRowWarning(line, text, 'columns');
-    }
-    const fields: FieldPathAndValue[] = [];
-    const texts = new Map<readonly string[], string>();
-    for (const [at, { name, type }] of columns.entries()) {
-      const cell = cells[at] ?? '';
-      if (!hasContent(cell)) continue;
-      const value = parseCsvCell(cell, type, decimal);
-      if (isNumberOrExactNumber(value) && /[.,]/.test(cell)) knownDecimal ??= decimalOf([[cell]], [name], delimiter);
-      fields.push([paths[at]!, value ?? unescapeCsvCell(cell)]);
-      if (type === 'ObjectId') texts.set(paths[at]!, unescapeCsvCell(cell));
-      if (type === 'ObjectId' && name === (options.id ?? '_id') && !warned.has(name) && objectIdCell.test(cell)) {
-        warned.add(name);
-        const text = `Ids such as ${quoteForImportMessage(cell)} become their digits, so they match no stored id that has the whole text.`;
-        yield { ...importRowWarning(line, text, 'text'), suggested: name };
-      }
-      const padded = isNumberOrExactNumber(value) ? lostZeros[at]!(cell) : undefined;
-      if (padded !== undefined)
-        yield importRowWarning(
-          line,
-          `The column ${quoteForImportMessage(name)} becomes numbers, so ${quoteForImportMessage(padded)} loses the zero at its end.`,
-          'text',
-        );
-      if (unsampled.has(name) && !warned.has(name) && inferCsvColumnType([cell], decimal) !== 'text') {
-        warned.add(name);
-        const text = `The first rows have no value in the column ${quoteForImportMessage(name)}, so it is read as text, also ${quoteForImportMessage(cell)}. For another type, move this row to the top.`;
-        yield importRowWarning(line, text);
-      }
-      if (value !== undefined || warned.has(name)) continue;
-      warned.add(name);
-      yield importRowWarning(
-        line,
-        `${quoteForImportMessage(cell)} stays text, unlike other cells of the column ${quoteForImportMessage(name)}.`,
-        'text',
-      );
-    }
+  return (
+    { cells, line }: CsvRecord,
+    fields: readonly FieldPathAndValue[],
+    texts: ReadonlyMap<readonly string[], string>,
+  ): RawImportRow => {
     // Another run may give a column another type, because of an option or a corrected row. The row must keep its id then.
     // So that stored ids stay valid, it also has the names of the columns, the whole `ObjectId(…)`, and line feeds.
     const identity = () =>
@@ -223,7 +213,7 @@ function recordReader(
         itemPaths,
       );
     const revision = revisionAt < 0 ? undefined : unescapeCsvCell(cells[revisionAt] ?? '').trim();
-    yield { kind: 'value', line, value, identity, over, editsTo, learnTypesFrom, revision };
+    return { kind: 'value', line, value, identity, over, editsTo, learnTypesFrom, revision };
   };
 }
 
