@@ -18,6 +18,7 @@ import { peerMessageRegistry } from '../../peers/messages.ts';
 import { ownUrlChangeToAnnounce } from './address-change.ts';
 import { decideRaftGroupFounding, type RaftGroupFoundingRecord, toJoinedGroupRecord } from './founding.ts';
 import { nodeNameOfNodeId } from './node-id.ts';
+import { type AskToJoinStep, decideOwnRaftJoinStep } from './own-join-step.ts';
 import { currentMembershipOf, isFencedByForcedMembership, isMembershipCommitted } from './raft/log-changes.ts';
 import { asLogIndex } from './raft/log-entry.ts';
 import type { RaftInstance } from './replica.ts';
@@ -96,31 +97,35 @@ export class RaftGroupBackgroundTask extends BackgroundTask {
     else await this.#supervisor.adopt(decision.record);
   }
 
-  /** A node that an operator removed stays out. One that a forced membership left behind returns as its former kind of member. */
   async #join(replica: RaftInstance, record: RaftGroupFoundingRecord): Promise<void> {
     const { id, options } = this.#supervisor;
     const { fencedOut, leftBehind = [], members } = this.#supervisor.status();
     const member = members.find((each) => each.id === id);
-    if (fencedOut && member?.kind === 'witness') {
-      // The log of this witness is that of the side that was given up. As a member it would count, but could confirm nothing.
-      this.#report(
-        'it cannot be taken in again',
-        'the group went on without this witness: start it with an empty data directory',
-      );
-      return;
-    }
-    const known = [...members, ...leftBehind];
-    const hasOldDisk = known.some((each) => each.id !== id && each.name === options.self);
-    const isIn = member !== undefined && member.kind !== 'learner' && !hasOldDisk && !fencedOut;
-    // The next leader may take back a step that is not committed, and this node has to ask for it again then.
-    const isFinal = isMembershipCommitted(replica.raft);
+    const step = decideOwnRaftJoinStep(record, {
+      kind: member?.kind,
+      fencedOut,
+      hasOldDisk: [...members, ...leftBehind].some((each) => each.id !== id && each.name === options.self),
+      isCommitted: isMembershipCommitted(replica.raft),
+      promotesAll: options.promotesAll === true,
+    });
     if (member !== undefined && !fencedOut) await this.#announceAddress(replica);
-    const lacksVote = options.promotesAll === true && member?.kind === 'learner';
-    if (isIn || !(record.isJoining || fencedOut || lacksVote)) {
-      if (record.isJoining && isFinal) await this.#supervisor.changeRecord(toJoinedGroupRecord(record));
-      return;
+    switch (step.kind) {
+      case 'none':
+        return;
+      case 'ask':
+        return this.#askToJoin(record, step);
+      case 'finish':
+        return this.#supervisor.changeRecord(toJoinedGroupRecord(record));
+      case 'needs_new_disk':
+        return this.#report(
+          'it cannot be taken in again',
+          'the group went on without this witness: start it with an empty data directory',
+        );
     }
-    const was = fencedOut ? member?.kind : record.was;
+  }
+
+  async #askToJoin(record: RaftGroupFoundingRecord, { lacksVote, was }: AskToJoinStep): Promise<void> {
+    const { id, options } = this.#supervisor;
     const isRecordChanged = !record.isJoining || was !== record.was;
     if (isRecordChanged) await this.#supervisor.changeRecord({ ...record, isJoining: true, ...(was && { was }) });
     const joining = { id, url: options.urlOf?.(options.self), was };
