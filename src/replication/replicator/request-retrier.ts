@@ -148,26 +148,27 @@ export class RequestRetrier {
     const answers = this.#answers.get(request.server) ?? 0;
     const haveOthersPassed = answers > (tries.answersSeen ?? answers);
     tries.answersSeen = answers;
-    if ((kind === 'rate_limited' || (kind === 'unavailable' && haveOthersPassed)) && this.#mode !== 'brief') {
-      if (kind === 'unavailable') tries.failures = 0;
-      const pacer = this.#pacers.get(request.server) ?? new RequestPacer(this.clock);
-      this.#pacers.set(request.server, pacer);
-      pacer.slowDown({ sentAt: tries.sentAt, pauseMs: askedMs, reason });
-      return 0;
+    const failures = tries.failures + 1;
+    const silences = tries.silences + (kind === 'silent' ? 1 : 0);
+    const step = chooseRetryStep({ kind, askedMs, tookMs, haveOthersPassed, failures, silences }, request, this.#mode);
+    switch (step.kind) {
+      case 'slow_down': {
+        // The earlier 503s of this request were a limit on the rate too.
+        if (kind === 'unavailable') tries.failures = 0;
+        const pacer = this.#pacers.get(request.server) ?? new RequestPacer(this.clock);
+        this.#pacers.set(request.server, pacer);
+        pacer.slowDown({ sentAt: tries.sentAt, pauseMs: askedMs, reason });
+        return 0;
+      }
+      case 'repeat':
+        tries.failures = failures;
+        tries.silences = silences;
+        return step.pauseMs;
+      case 'end_attempt':
+        throw new ReplicationEndpointError('transient', error, reason);
+      case 'end_replication':
+        throw new ReplicationEndpointError('fatal', error, reason);
     }
-    tries.failures += 1;
-    if (kind === 'silent') tries.silences += 1;
-    const mayWait = this.#mode !== 'brief' && (request.hasServerAnswered || (this.#mode === 'lasting' && askedMs > 0));
-    const isRepeated = mayWait
-      ? tries.failures < triesMax && tries.silences < silencesMax
-      : tries.failures === 1 && tookMs < quickMs && askedMs === 0;
-    if (!isRepeated) {
-      // Further attempts would let the client wait for all these pauses again.
-      const isFinal = this.#mode === 'awaited' && tries.failures === triesMax;
-      throw new ReplicationEndpointError(isFinal ? 'fatal' : 'transient', error, reason);
-    }
-    const backOffMs = tries.failures === 1 ? 0 : secondPauseMs * 2 ** (tries.failures - 2);
-    return Math.max(askedMs, backOffMs, mayWait && request.isLongPoll ? quickMs - tookMs : 0);
   }
 
   /** @throws ReplicationEndpointError when a client would wait too long */
@@ -177,4 +178,35 @@ export class RequestRetrier {
       throw new ReplicationEndpointError('fatal', error, reason);
     tries.wait = { error, reason, since, until };
   }
+}
+
+/** Its counts include this try. */
+interface FailedTry extends Readonly<Pick<RequestTries, 'failures' | 'silences'>> {
+  readonly kind: PassingFailure['kind'];
+  /** The pause that `Retry-After` asks for, or 0. */
+  readonly askedMs: number;
+  readonly tookMs: number;
+  /** Whether the server has answered other requests since this one last failed. */
+  readonly haveOthersPassed: boolean;
+}
+
+type RetryStep =
+  | { readonly kind: 'slow_down' | 'end_attempt' | 'end_replication' }
+  | { readonly kind: 'repeat'; readonly pauseMs: number };
+
+function chooseRetryStep(failed: FailedTry, request: RetriedRequest, mode: RequestRetrierOptions['mode']): RetryStep {
+  const { askedMs, failures, haveOthersPassed, kind, silences, tookMs } = failed;
+  if (mode === 'brief') return chooseStepWithoutWaiting(failed);
+  if (kind === 'rate_limited' || (kind === 'unavailable' && haveOthersPassed)) return { kind: 'slow_down' };
+  // Further attempts would let the client wait for all these pauses again.
+  if (mode === 'awaited' && failures === triesMax) return { kind: 'end_replication' };
+  const mayWait = request.hasServerAnswered || (mode === 'lasting' && askedMs > 0);
+  if (!mayWait) return chooseStepWithoutWaiting(failed);
+  if (failures >= triesMax || silences >= silencesMax) return { kind: 'end_attempt' };
+  const backOffMs = failures === 1 ? 0 : secondPauseMs * 2 ** (failures - 2);
+  return { kind: 'repeat', pauseMs: Math.max(askedMs, backOffMs, request.isLongPoll ? quickMs - tookMs : 0) };
+}
+
+function chooseStepWithoutWaiting({ askedMs, failures, tookMs }: FailedTry): RetryStep {
+  return failures === 1 && tookMs < quickMs && askedMs === 0 ? { kind: 'repeat', pauseMs: 0 } : { kind: 'end_attempt' };
 }
