@@ -22,12 +22,20 @@ export interface ContinuousBackupOptions extends Omit<PointWriterOptions, 'mayDe
   readonly progress: CliProgressReporter;
 }
 
+/**
+ * An expiry lists the whole store, so it runs only when it may find something. A new chain or a failed point makes it `due` from any
+ * state. An `idle` expiry waits for nothing else, and a `scheduled` one also runs once the cutoff has reached `cutoffMs`.
+ */
+type ExpiryState =
+  | { readonly kind: 'due' | 'running' | 'idle' }
+  | { readonly kind: 'scheduled'; readonly cutoffMs: number };
+
 export class ContinuousBackup {
   readonly #options: ContinuousBackupOptions;
   readonly #writer: PointWriter;
   #lastWarnings = '';
   #lastChain: number | undefined;
-  #nextCutoffMs = Number.NEGATIVE_INFINITY;
+  #expiryState: ExpiryState = { kind: 'due' };
 
   private constructor(options: ContinuousBackupOptions, writer: PointWriter) {
     this.#options = options;
@@ -67,7 +75,7 @@ export class ContinuousBackup {
         if (signal.aborted) return;
         if (!(error instanceof ObjectStoreError)) return void defects.push(error);
         progress.print(`Old points have not expired, and the command tries again in an hour. ${error.message}`);
-        this.#nextCutoffMs = this.#cutoffAt(newestAtMs)! + expiryRetryMs;
+        this.#expiryState = { kind: 'scheduled', cutoffMs: this.#cutoffAt(newestAtMs)! + expiryRetryMs };
       });
     while (!signal.aborted) {
       if (defects.length > 0) throw defects[0];
@@ -85,7 +93,7 @@ export class ContinuousBackup {
         if (!isOperating || (!hasPoint && isRefusal(error))) throw error;
         progress.print(`No point at ${formatPointTime(clock.now())}, and the command goes on. ${error.message}`);
         // The failed attempt may have left objects.
-        this.#nextCutoffMs = Number.NEGATIVE_INFINITY;
+        this.#expiryState = { kind: 'due' };
         waitMs = Math.min(everyMs, retryMsMax);
       }
       await sleepUnlessAborted(clock, Math.max(0, beganAtMs + waitMs - clock.monotonic()), signal);
@@ -98,7 +106,7 @@ export class ContinuousBackup {
     const written = await this.#writer.write();
     const { captured, manifest } = written;
     // Another command may have begun the chain.
-    if (manifest.chain !== this.#lastChain) this.#nextCutoffMs = Number.NEGATIVE_INFINITY;
+    if (manifest.chain !== this.#lastChain) this.#expiryState = { kind: 'due' };
     this.#lastChain = manifest.chain;
     progress.print(describePoint(written));
     const warnings = formatBackupGapWarnings(
@@ -124,14 +132,19 @@ export class ContinuousBackup {
   async #expireIfDue(newestAtMs: number): Promise<void> {
     const { progress, signal, store } = this.#options;
     const cutoffMs = this.#cutoffAt(newestAtMs);
-    if (cutoffMs === undefined || cutoffMs < this.#nextCutoffMs) return;
-    // A point that asks for another expiry while this one runs lowers the value again.
-    this.#nextCutoffMs = Number.POSITIVE_INFINITY;
+    if (cutoffMs === undefined || !isExpiryDue(this.#expiryState, cutoffMs)) return;
+    this.#expiryState = { kind: 'running' };
     const { expired, nextCutoffMs } = await expirePoints(store, { cutoffMs, progress, signal });
-    this.#nextCutoffMs = Math.min(this.#nextCutoffMs, nextCutoffMs);
+    // A point may have made another expiry due while this one ran.
+    if (this.#expiryState.kind === 'running')
+      this.#expiryState = nextCutoffMs === undefined ? { kind: 'idle' } : { kind: 'scheduled', cutoffMs: nextCutoffMs };
     for (const { first, last, lastAtMs } of expired)
       progress.print(`Expired: ${formatCountWithNoun(last - first + 1, 'point')} up to ${formatPointTime(lastAtMs)}.`);
   }
+}
+
+function isExpiryDue(state: ExpiryState, cutoffMs: number): boolean {
+  return state.kind === 'due' || (state.kind === 'scheduled' && cutoffMs >= state.cutoffMs);
 }
 
 function isRefusal(error: ObjectStoreError | NodeAdminRequestError): boolean {

@@ -26,8 +26,8 @@ interface ExpiryOptions extends ObjectRequestOptions {
 
 export interface PointsExpiryResult {
   readonly expired: readonly PointChain[];
-  /** Until another chain begins, no earlier cutoff lets more expire. */
-  readonly nextCutoffMs: number;
+  /** Until another chain begins, no earlier cutoff lets more expire. Undefined: no cutoff does. */
+  readonly nextCutoffMs: number | undefined;
 }
 
 /** @throws ObjectStoreError */
@@ -54,9 +54,10 @@ export async function expirePoints(store: ObjectStore, options: ExpiryOptions): 
     });
   }
   const later = archive.chains.map(({ firstAtMs }) => firstAtMs).filter((atMs) => atMs > cutoffMs);
-  return { expired, nextCutoffMs: Math.min(...later) };
+  return { expired, nextCutoffMs: later.length > 0 ? Math.min(...later) : undefined };
 }
 
+/** Rules 1 and 2. Goes back from the cutoff to the first chain that can be restored. A whole chain can be restored without gaps. */
 async function chooseExpiredChains(archive: PointArchive, options: ExpiryOptions): Promise<PointChain[]> {
   const { cutoffMs, progress } = options;
   const old = chainsBegunBy(archive.chains, cutoffMs);
@@ -65,20 +66,26 @@ async function chooseExpiredChains(archive: PointArchive, options: ExpiryOptions
     manifests.length > 0 &&
     (await findDamagedData(archive, manifests, (text) => progress.show(`Checking before expiry: ${text}`))).length ===
       0;
-  const expired: PointChain[] = [];
-  let found: 'nothing' | 'with_gaps' | 'whole' = 'nothing';
+  const isRestorable = (manifests: readonly PointManifest[]) => isIntact(manifests.slice(0, 1));
+  const isWhole = (manifests: readonly PointManifest[]) =>
+    isIntact(manifests.slice(0, manifests.findIndex(isCompletePoint) + 1));
+  const findWhole = async (chains: readonly PointChain[]) => {
+    for (const chain of chains) if (await isWhole((await archive.readChain(chain)).manifests)) return chain;
+    return undefined;
+  };
+
   for (const [index, chain] of old.entries()) {
-    let isNeeded: boolean = found === 'nothing';
-    if (isNeeded && !old.slice(index + 1).some(mayExpire)) break;
-    if (found !== 'whole') {
-      const { manifests } = await archive.readChain(chain);
-      if (await isIntact(manifests.slice(0, manifests.findIndex(isCompletePoint) + 1)))
-        [found, isNeeded] = ['whole', true];
-      else if (found === 'nothing' && (await isIntact(manifests.slice(0, 1)))) found = 'with_gaps';
+    const older = old.slice(index + 1);
+    const candidates = older.filter(mayExpire);
+    if (candidates.length === 0) break;
+    const { manifests } = await archive.readChain(chain);
+    if (await isWhole(manifests)) return candidates;
+    if (await isRestorable(manifests)) {
+      const whole = await findWhole(older);
+      return candidates.filter((candidate) => candidate !== whole);
     }
-    if (!isNeeded && mayExpire(chain)) expired.push(chain);
   }
-  return expired;
+  return [];
 }
 
 /** Data whose number another attempt has taken, in the newest chain. Orphans in earlier chains expire with those. */
