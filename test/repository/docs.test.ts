@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, join, posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
@@ -90,12 +90,24 @@ describe('the design pages', () => {
 
 describe('ARCHITECTURE.md', () => {
   const page = read('ARCHITECTURE.md');
-  const entries = readdirSync(join(root, 'src'), { recursive: true, withFileTypes: true });
+  const foldersIn = (folder: string, recursive: boolean) =>
+    readdirSync(join(root, folder), { recursive, encoding: 'utf8' })
+      .filter((path) => statSync(join(root, folder, path)).isDirectory())
+      .map((path) => `${path.replaceAll('\\', '/')}/`)
+      .sort();
+  const wings = foldersIn('src', false);
 
-  it('has the folders of src/ on its map, and no others', () => {
-    const map = page.slice(page.indexOf('\nsrc/\n') + 5, page.indexOf('\ntest/'));
-    const folders = entries.filter((entry) => entry.isDirectory()).map(({ name }) => `${name}/`);
-    expect(map.match(/[a-z-]+\//g)?.sort()).toEqual(folders.sort());
+  it('begins with a picture of the wings of src/', () => {
+    expect(
+      page
+        .split('```')[1]
+        ?.match(/[a-z]+\//g)
+        ?.sort(),
+    ).toEqual(wings);
+  });
+
+  it.each(wings)('leaves the folders of %s to a README, which has all and no others', (wing) => {
+    expect([...rowsByName(read(`src/${wing}README.md`)).keys()].sort()).toEqual(foldersIn(`src/${wing}`, true));
   });
 
   it('names only files that exist', () => {

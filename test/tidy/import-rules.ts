@@ -1,28 +1,55 @@
 import { posix } from 'node:path';
-import { browserFolders, everywhere, layerOf, mayImport, packageHomes, wiring } from './layers.ts';
+import {
+  browserFolders,
+  everywhere,
+  layerOf,
+  mayImport,
+  packageHomes,
+  replicationForRequests,
+  wingOf,
+  wingsBelow,
+  wiring,
+} from './layers.ts';
 import { example, type Finding, type Rule } from './rule.ts';
 import type { SourceFile } from './source-file.ts';
 
 /** Tests may reach anywhere: they build the world around the file they test. */
 function isRestricted(file: SourceFile): boolean {
-  return file.path.startsWith('src/') && !file.isTest && !wiring.some((path) => file.path.startsWith(path));
+  return !file.isTest && layerOf(file.path) !== undefined;
 }
 
 function resolve(file: SourceFile, specifier: string): string | undefined {
   return specifier.startsWith('.') ? posix.join(posix.dirname(file.path), specifier) : undefined;
 }
 
+const isInside = (folders: readonly string[], path: string) => folders.some((folder) => path.startsWith(folder));
+
+/** Undefined when the import is allowed. */
+function refusalOfImport(path: string, target: string): string | undefined {
+  const [wing, targetWing] = [wingOf(path)!, wingOf(target)];
+  const [layer, targetLayer] = [layerOf(path)!, layerOf(target) ?? target];
+  if (path.startsWith('src/tools/cli/') && target === 'src/node.ts') return undefined;
+  if (wing === targetWing) {
+    const isAllowed = isInside(wiring, path) || [layer, ...everywhere, ...mayImport[layer]!].includes(targetLayer);
+    return isAllowed ? undefined : `the row of ${layer} in layers.ts lacks ${targetLayer}`;
+  }
+  if (!wingsBelow[wing].some((below) => below === targetWing)) return `${target} is not below the wing ${wing}`;
+  const { from, only } = replicationForRequests;
+  if (targetWing === 'replication' && isInside(from, path) && !only.includes(targetLayer))
+    return `${layer} must reach ${targetLayer} through replication/services`;
+  const isPortable = browserFolders.includes(targetLayer) || targetLayer === 'replication/services';
+  return browserFolders.includes(layer) && !isPortable ? `${targetLayer} does not run in browsers` : undefined;
+}
+
 function findUpwardImports(file: SourceFile): Finding[] {
   if (!isRestricted(file)) return [];
-  const folder = layerOf(file.path);
-  const allowed = folder === undefined ? [] : mayImport[folder];
-  if (allowed === undefined) return [{ line: 1, message: `folder src/${folder}/ has no row in layers.ts` }];
+  const layer = layerOf(file.path)!;
+  if (!(layer in mayImport) && !isInside(wiring, file.path))
+    return [{ line: 1, message: `folder src/${layer}/ has no row in layers.ts` }];
   return file.imports.flatMap(({ specifier, line }) => {
     const target = resolve(file, specifier);
-    if (target === undefined) return [];
-    const targetFolder = layerOf(target);
-    if (targetFolder !== undefined && [folder, ...everywhere, ...allowed].includes(targetFolder)) return [];
-    return [{ line, message: `${folder ?? 'src'} may not import ${target}` }];
+    const message = target && refusalOfImport(file.path, target);
+    return message ? [{ line, message }] : [];
   });
 }
 
@@ -30,28 +57,22 @@ export const importDirection: Rule = {
   name: 'imports point down',
   why: 'a lower layer that knows a higher one cannot be tested, simulated or understood alone',
   broken: [
-    example('src/core/document/winner.ts', "import { commit } from '../store/store.ts';"),
+    example('src/core/document/winner.ts', "import { commit } from '../../storage/store/store.ts';"),
     example('src/storage/store/keys.ts', "import type { Database } from '../database/database.ts';"),
-    example('src/storage/database/apply.ts', "export { app } from '../http/app.ts';"),
-    example('src/core/leaderless/hint-scheduler.ts', "import { vote } from '../../group/raft/raft.ts';"),
-    example(
-      'src/replication/multi-leader/core/ends.ts',
-      "type Place = import('../../leaderless/core/placement.ts').Place;",
-    ),
-    example('src/server/http/app.ts', "const { openNode } = await import('../node.ts');"),
-    example('src/core/config/config.ts', "import { serve } from '../cli/serve.ts';"),
-    example('src/core/document/winner.ts', "import type { Services } from '../services/services.ts';"),
-    example('src/storage/store/keys.ts', "import { drive } from '../group/driver.ts';"),
+    example('src/storage/database/apply.ts', "export { app } from '../../server/http/app.ts';"),
+    example('src/replication/multi-leader/ends.ts', "type Purge = import('../leaderless/purge.ts').Purge;"),
+    example('src/server/http/app.ts', "const { openNode } = await import('../../node.ts');"),
+    example('src/server/http/app.ts', "import { Cluster } from '../../replication/cluster/cluster.ts';"),
+    example('src/server/wiring/http.ts', "import { connect } from '../../sdk/client/client.ts';"),
+    example('src/sdk/client/client.ts', "import type { Edit } from '../../storage/database/model.ts';"),
+    example('src/sdk/client/client.ts', "import { digest } from '../../core/runtime/digest.ts';"),
     example('src/unheard-of/thing.ts', 'export const thing = 1;'),
   ],
   allowed: [
-    example(
-      'src/server/http/endpoints/database.ts',
-      "import { Database } from '../../../storage/database/database.ts';",
-    ),
-    example('src/core/leaderless/hint-scheduler.ts', "import type { NodeId } from '../replication/quorum.ts';"),
+    example('src/server/http/app.ts', "import { Database } from '../../storage/database/database.ts';"),
+    example('src/core/leaderless/placement.ts', "import type { Quorum } from '../replication/quorum.ts';"),
     example('src/core/document/winner.ts', "import { failure } from '../errors/errors.ts';"),
-    example('src/node.ts', "import { app } from './http/app.ts';"),
+    example('src/node.ts', "import { app } from './server/http/app.ts';"),
     example('src/storage/store/keys.test.ts', "import { Database } from '../database/database.ts';"),
   ],
   find: findUpwardImports,
