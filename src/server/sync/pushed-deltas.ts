@@ -1,5 +1,5 @@
 /**
- * Turns the deltas of a device's push (core/pushed-delta.ts) into the documents that it would have sent whole. The handler of
+ * Turns the deltas of a device's push (core/sync/pushed-delta.ts) into the documents that it would have sent whole. The handler of
  * `_bulk_docs` calls it before it reads any document, so rights, limits, quotas and validation functions never meet a delta.
  *
  * 1. The node takes all revisions of a document or none. If one lacks its base or fails its checksum, the document gets

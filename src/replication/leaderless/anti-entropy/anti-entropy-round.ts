@@ -1,6 +1,6 @@
 /**
  * Runs one round of anti-entropy between two replicas of a leaderless database, for `AntiEntropyScheduler`. The core
- * (core/anti-entropy.ts) decides what to compare; this driver reads Merkle trees and copies documents, at a limited rate.
+ * (core/leaderless/anti-entropy.ts) decides what to compare; this driver reads Merkle trees and copies documents, at a limited rate.
  */
 
 import type { RevisionId } from '../../../core/document/graph/revision.ts';

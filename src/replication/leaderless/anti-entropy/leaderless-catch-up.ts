@@ -3,7 +3,7 @@
  * cluster/readiness/startup-catch-up.ts. Quorum reads do not need that, but lists, queries, feeds and reads with `r=1` show one replica.
  *
  * Each peer first delivers its hints: only they bring the writes of a fallback node, and those of a database without anti-entropy.
- * Then each database needs one round of anti-entropy with that peer (invariant 2 of core/anti-entropy.ts).
+ * Then each database needs one round of anti-entropy with that peer (invariant 2 of core/leaderless/anti-entropy.ts).
  */
 
 import type { Clock } from '../../../core/runtime/ports.ts';

@@ -1,6 +1,6 @@
 /**
  * The background task that bootstraps a leaderless replica after a lost disk or on a new owner. It runs anti-entropy
- * with the other owners, even where that is switched off, until the replica may count for reads (core/bootstrap.ts).
+ * with the other owners, even where that is switched off, until the replica may count for reads (core/leaderless/bootstrap.ts).
  * `openLeaderlessStrategy` starts it. Progress is kept in memory only, so a restart begins again.
  */
 

@@ -1,6 +1,6 @@
 /**
  * Garbage collection of tombstones in a leaderless database, which `AntiEntropyScheduler` calls after a successful round. The
- * core (core/tombstone-horizon.ts) chooses them. Each replica forgets by itself: graves keep the replicas equal.
+ * core (core/leaderless/tombstone-horizon.ts) chooses them. Each replica forgets by itself: graves keep the replicas equal.
  *
  * Registered checkpoints are all local documents in which a reader records its position in this replica's feed. A
  * deletion that a client replicated to this node has no time, so its tombstone stays.

@@ -1,6 +1,6 @@
 /**
  * Hinted handoff for leaderless databases: a quorum write hands over the revisions that an owner missed, and this driver
- * stores them and delivers them once the owner answers again. core/hint-scheduler.ts decides how much is kept and when to try.
+ * stores them and delivers them once the owner answers again. core/leaderless/hint-scheduler.ts decides how much is kept and when to try.
  *
  *     write, n3 does not answer  ──► keep        hints of one tick in one commit
  *     n3 is due, or heard again  ──► bring       oldest first, a batch at a time, each revision as it has become since

@@ -1,5 +1,5 @@
 /**
- * Drives one leaderless quorum read, for `runQuorumRead` and the simulator. The core (core/read-coordinator.ts) decides which
+ * Drives one leaderless quorum read, for `runQuorumRead` and the simulator. The core (core/leaderless/read-coordinator.ts) decides which
  * replicas to ask and what the answer is; this driver sends the requests, sets the timers and repairs stale replicas.
  *
  * Replicas nearly always agree. So the core gets this replica's content only when another replica disagrees, is late or

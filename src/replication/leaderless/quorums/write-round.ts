@@ -1,5 +1,5 @@
 /**
- * Drives one leaderless quorum write, for `QuorumWritePath` and the simulator. The core (core/write-coordinator.ts) decides
+ * Drives one leaderless quorum write, for `QuorumWritePath` and the simulator. The core (core/leaderless/write-coordinator.ts) decides
  * which nodes get it and when enough have it; this driver sends the revisions, sets the timers and stores hints.
  *
  *     batch of the own replica ──► revisions ──┬─► own disk ──────────┐

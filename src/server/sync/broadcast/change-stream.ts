@@ -1,6 +1,6 @@
 /**
  * Writes the batches of one database, format and selector to all connections of `_news` that have subscribed to them.
- * database-broadcast.ts hands it the changes, and core/change-batches.ts has the lines.
+ * database-broadcast.ts hands it the changes, and core/sync/change-batches.ts has the lines.
  *
  * Each stream works at its own pace, so a slow selector holds up no other one. Changes that arrive meanwhile leave in one write.
  *
