@@ -1,7 +1,7 @@
 // npm runs this once the packages of a checkout are installed, before the package is packed, and for everybody who installs
 // Tercet from a git URL, which holds sources only: builds dist/.
 import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -15,6 +15,8 @@ if (process.env.TERCET_PREPARE === 'no') {
   // An installation without them may bring its own build. A package without code must not come about.
   if (['pack', 'publish'].includes(process.env.npm_command) && existsSync(`${root}src`)) process.exitCode = 1;
 } else {
+  // The compiler leaves the output of a moved or deleted file, which must not get into a package.
+  rmSync(`${root}dist/src`, { recursive: true, force: true });
   const { status } = spawnSync('npm', ['run', '--silent', 'build'], {
     cwd: root,
     stdio: ['ignore', 2, 2],
