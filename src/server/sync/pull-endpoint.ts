@@ -12,6 +12,7 @@
  * what it needs of them (device/core/partial-entries.ts).
  */
 
+import type { JsonObject } from '../../core/document/json/json-values.ts';
 import { failure } from '../../core/errors/errors.ts';
 import type { Tenant } from '../../core/runtime/time-slices.ts';
 import type { StreamCursor } from '../../core/sync/change-batches.ts';
@@ -34,9 +35,10 @@ import {
   type DeviceDocumentFilter,
   recentHistoryGenerations,
 } from './device-documents.ts';
-import { createSyncRemovalInfoLookup } from './removed-documents.ts';
+import { createSyncRemovalInfoLookup, type SyncRemovalInfoLookup } from './removed-documents.ts';
 import {
   type DeviceSyncPosition,
+  type DeviceSyncStart,
   decideDeviceSyncStart,
   formatSyncPosition,
   initialSyncPosition,
@@ -59,6 +61,17 @@ const fineCheckpointIntervalLength = 16_000;
 /** In a partial first sync, a document with no more generations than these comes whole, and needs no second request. */
 const partialGenerations = 32;
 
+interface SyncRequest {
+  /** Unchecked, like the selector. A new device sends none. */
+  readonly position: unknown;
+  readonly selector: unknown;
+  readonly ids: readonly string[];
+  readonly knowsFields: boolean;
+  readonly knowsDeltas: boolean;
+  readonly mayBePartial: boolean;
+  readonly wantsFineCheckpoints: boolean;
+}
+
 interface SyncContext {
   readonly stream: StreamedResponse;
   readonly database: Database;
@@ -70,59 +83,92 @@ interface SyncContext {
 }
 
 export async function handleDeviceSync(exchange: HttpExchange, database: Database): Promise<void> {
-  const body = await readJsonObjectBody(exchange);
-  requireSignedInAsDeviceUser(exchange, ownJsonField(extractSmallBodyParameters(body, ['ids', 'selector']), 'user'));
-  const ids = parseIds(ownJsonField(body, 'ids') ?? []);
-  const selector = ownJsonField(body, 'selector');
-  const isWanted = await compileDeviceDocumentFilter(exchange.tenant, selector);
-  const epoch = syncEpochOf(exchange.services, database);
+  const { services, tenant } = exchange;
+  const request = parseSyncRequest(exchange, await readJsonObjectBody(exchange));
+  const { ids, knowsDeltas, knowsFields, mayBePartial, position, selector } = request;
+  const isWanted = await compileDeviceDocumentFilter(tenant, selector);
+  const epoch = syncEpochOf(services, database);
   const first = initialSyncPosition(database, epoch, selector);
   const rules = deviceMergeRulesOf(database);
-  const knowsFields = ownJsonField(body, 'fields') === true;
-  const knowsDeltas = ownJsonField(body, 'deltas') === true;
-  const [position, mayBePartial] = [ownJsonField(body, 'position'), ownJsonField(body, 'partial') === true];
-  const { start, ...header } = await decideDeviceSyncStart(exchange, database, position, {
-    ...first,
-    isPartial: mayBePartial,
-  });
-  const omitsDeletions = mayBePartial && start.isPartial === true && database.liveList.hasManyDeleted;
-  const hasGraves = (database.counters.leaderless?.graves ?? 0) > 0;
+  const decided = await decideDeviceSyncStart(exchange, database, position, { ...first, isPartial: mayBePartial });
+  const { start, ...header } = decided;
+  const deletions = chooseSentDeletions(database, request, decided);
   const removalInfoOf = ids.length > 0 ? await createSyncRemovalInfoLookup(database) : undefined;
+
   const stream = new StreamedResponse(exchange, { contentType: 'application/x-ndjson' });
-  const add = createCheckpointingWriter(stream, ownJsonField(body, 'fine') === true, (since) =>
-    formatSyncPosition(database, { ...start, since }),
-  );
   addLine(stream, {
-    ...(knowsFields
-      ? { ...rules, nowMs: Math.floor(exchange.services.clock.now()) }
-      : mergeRulesForEarlierDevice(rules)),
+    ...(knowsFields ? { ...rules, nowMs: Math.floor(services.clock.now()) } : mergeRulesForEarlierDevice(rules)),
     instance: epoch.instance,
     purges: database.counters.purgeSequence || undefined,
     ...header,
     deltas: knowsDeltas || undefined,
-    isPartial: omitsDeletions || (mayBePartial && hasGraves && (header.anew || header.rewound)) || undefined,
+    isPartial: deletions !== 'all' || undefined,
   });
-  // A device of 0.4.0 merges the first documents of an answer by the rule that it has stored. So it forgets that rule first.
-  if (!knowsFields && rules?.fields && position !== undefined && parseSyncPosition(position).rules !== first.rules) {
+  if (rules?.fields && mustForgetRuleFirst(request, epoch)) {
     addLine(stream, { position: formatSyncPosition(database, start), end: 'more' });
     return stream.end();
   }
-  for (const id of ids) {
-    await stream.throttle();
-    const document = database.readSynced(id);
-    const isSent = await isWanted(document);
-    add({ ...(isSent ? document : removedSyncedDocument(id)), ...removalInfoOf?.(document, isSent) }, start.since);
-    if (stream.isFull) await stream.flush();
-  }
-  const context = { add, stream, database, isWanted, omitsDeletions, tenant: exchange.tenant };
+
+  const add = createCheckpointingWriter(stream, request.wantsFineCheckpoints, (since) =>
+    formatSyncPosition(database, { ...start, since }),
+  );
+  const context = { add, stream, database, isWanted, omitsDeletions: deletions === 'only_new', tenant };
+  if (removalInfoOf !== undefined) await sendNamedDocuments(context, start, ids, removalInfoOf);
   const { end, since } = await sendChanges(context, start);
+
   const reached = end === 'all' ? { ...first, from: undefined, trail: start.trail } : start;
   const last = formatSyncPosition(database, { ...reached, since });
   const hasCursor = knowsDeltas && end === 'all' && isSyncPositionCaughtUp(database, last, first);
   addLine(stream, { position: last, end, cursor: hasCursor ? cursorOf(database, epoch, selector) : undefined });
   stream.end();
   // If this node fails, the others can then tell that they have what the device has seen.
-  exchange.services.sessions?.spread(database, [database.feed.visiblePosition()]);
+  services.sessions?.spread(database, [database.feed.visiblePosition()]);
+}
+
+/** @throws TercetError `bad_request`, `unauthorized` */
+function parseSyncRequest(exchange: HttpExchange, body: JsonObject): SyncRequest {
+  requireSignedInAsDeviceUser(exchange, ownJsonField(extractSmallBodyParameters(body, ['ids', 'selector']), 'user'));
+  return {
+    position: ownJsonField(body, 'position'),
+    selector: ownJsonField(body, 'selector'),
+    ids: parseIds(ownJsonField(body, 'ids') ?? []),
+    knowsFields: ownJsonField(body, 'fields') === true,
+    knowsDeltas: ownJsonField(body, 'deltas') === true,
+    mayBePartial: ownJsonField(body, 'partial') === true,
+    wantsFineCheckpoints: ownJsonField(body, 'fine') === true,
+  };
+}
+
+/**
+ *     only_new          a partial first sync of a database with many deletions leaves out those from before its beginning
+ *     only_remembered   the device reads from the beginning, and the feed has no rows for the deletions in graves
+ *     all               the device gets every deletion, or has not said that it understands a partial sync
+ */
+function chooseSentDeletions(database: Database, request: SyncRequest, { anew, rewound, start }: DeviceSyncStart) {
+  if (!request.mayBePartial) return 'all';
+  if (start.isPartial === true && database.liveList.hasManyDeleted) return 'only_new';
+  const hasGraves = (database.counters.leaderless?.graves ?? 0) > 0;
+  return hasGraves && (anew || rewound) ? 'only_remembered' : 'all';
+}
+
+/** A device of 0.4.0 merges the first documents of an answer by the rule that it has stored. So new rules come in an empty answer. */
+function mustForgetRuleFirst({ knowsFields, position }: SyncRequest, { rules }: SyncEpoch): boolean {
+  return !knowsFields && position !== undefined && parseSyncPosition(position).rules !== rules;
+}
+
+async function sendNamedDocuments(
+  { add, stream, database, isWanted }: SyncContext,
+  start: DeviceSyncPosition,
+  ids: readonly string[],
+  removalInfoOf: SyncRemovalInfoLookup,
+): Promise<void> {
+  for (const id of ids) {
+    await stream.throttle();
+    const document = database.readSynced(id);
+    const isSent = await isWanted(document);
+    add({ ...(isSent ? document : removedSyncedDocument(id)), ...removalInfoOf(document, isSent) }, start.since);
+    if (stream.isFull) await stream.flush();
+  }
 }
 
 async function sendChanges(

@@ -9,9 +9,9 @@ import {
 import type { Database } from '../../storage/database/database.ts';
 
 /** The lookup takes a document as this replica has it, and whether the device receives it. */
-export async function createSyncRemovalInfoLookup(
-  database: Database,
-): Promise<(document: SyncedDocument, isSent: boolean) => SyncedDocumentRemovalInfo> {
+export type SyncRemovalInfoLookup = (document: SyncedDocument, isSent: boolean) => SyncedDocumentRemovalInfo;
+
+export async function createSyncRemovalInfoLookup(database: Database): Promise<SyncRemovalInfoLookup> {
   // The records of earlier releases have no fences.
   const latest = new Set<string>();
   // Even a scan that finds nothing steps over the deleted keys behind its range, of which the feed has many.

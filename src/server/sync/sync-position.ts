@@ -18,6 +18,7 @@ import {
   type DeviceReplicaVisitHistory,
   decideSyncAfterReplicaChange,
   deviceReplicaVisitsMax,
+  type SessionDataReachability,
   sessionPositionOfReplicaVisit,
 } from '../../core/sync/device-visits.ts';
 import type { SyncResponseFirstLine } from '../../core/sync/synced-document.ts';
@@ -44,6 +45,16 @@ export interface DeviceSyncPosition {
 
 export interface DeviceSyncStart extends Pick<SyncResponseFirstLine, 'anew' | 'doubted' | 'lag' | 'rewound'> {
   readonly start: DeviceSyncPosition;
+}
+
+/** What a replica finds out about the position that a device has sent. */
+interface SyncPositionFacts {
+  /** Documents may have gone without a row in the feed: the position has another basis, or has expired. */
+  readonly isOutdated: boolean;
+  /** This replica cannot go on from the position, or may have lost revisions that the device has seen. */
+  readonly isBroken: boolean;
+  /** The position names a visit to another replica. */
+  readonly hasMoved: boolean;
 }
 
 const visitPattern = /~v([\w.]{1,32})\.(\d{1,15})\.(\d{1,15})(?:_([0-9a-f]{1,16}))?/g;
@@ -136,49 +147,75 @@ export async function decideDeviceSyncStart(
 ): Promise<DeviceSyncStart> {
   if (text === undefined) return { start: initial, anew: true, rewound: false, doubted: false };
   const received = parseSyncPosition(text);
-  const { expiresMs, from, since } = received;
+  const isOutdated = hasExpired(database, received, services.clock.now()) || received.basis !== initial.basis;
+  const own = received.trail.visits.find(({ feed }) => feed === database.incarnation);
+  const others = received.trail.visits.filter((visit) => visit !== own);
+  const hasMoved = others.length > 0;
+  const locations = await locateVisits(services, database, others);
+  const move = decideSyncAfterReplicaChange({ ...received.trail, visits: others }, locations, services.clock.now());
+  const isBroken = move.kind === 'compares' || hasFeedGap(database, received.since, own);
+
+  // With a broken position the device compares all its documents with this replica, so its earlier visit here does not matter.
+  const trail = own === undefined || isBroken ? move.trail : { ...move.trail, visits: [own, ...move.trail.visits] };
+  const resumed = { ...received, expiresMs: received.expiresMs || initial.expiresMs, rules: initial.rules, trail };
+  const header = { anew: false, rewound: false, doubted: false, lag: move.kind === 'waits' ? lag : undefined };
+  switch (chooseSyncStart({ isOutdated, isBroken, hasMoved })) {
+    case 'resumes': {
+      // A device that has read elsewhere may hold a document that is deleted here, in a place before `from`.
+      const isPartial = received.isPartial === true && own !== undefined && !hasMoved;
+      return { ...header, start: { ...resumed, isPartial } };
+    }
+    case 'rewinds':
+      return { ...header, rewound: true, start: { ...resumed, since: '0', isPartial: false } };
+    case 'begins_anew':
+      return { ...header, anew: true, start: { ...initial, trail, isPartial: false } };
+    case 'begins_anew_in_doubt':
+      return { ...header, anew: true, doubted: true, start: { ...initial, trail, isPartial: false } };
+  }
+}
+
+/**
+ *     the position is                  outcome                the device
+ *     neither outdated nor broken      resumes                reads on from its position
+ *     broken                           rewinds                reads from the beginning, and looks for revisions that the replica lacks
+ *     outdated                         begins_anew            reads from the beginning, and forgets the documents that do not come
+ *     outdated, and broken or moved    begins_anew_in_doubt   begins anew, but first checks whether a missing document is lost
+ */
+function chooseSyncStart({ hasMoved, isBroken, isOutdated }: SyncPositionFacts) {
+  if (!isOutdated) return isBroken ? 'rewinds' : 'resumes';
+  // This replica may lag behind the one that the device comes from.
+  return isBroken || hasMoved ? 'begins_anew_in_doubt' : 'begins_anew';
+}
+
+/** Whether the replicas may have forgotten a deletion that the device has not seen. */
+function hasExpired({ feed }: Database, { expiresMs, from, since }: DeviceSyncPosition, nowMs: number): boolean {
   // A first sync goes on however long it takes, or a short horizon would keep it from ever ending.
-  const isExpired =
-    from === undefined &&
-    ((expiresMs > 0 && expiresMs < services.clock.now()) || database.feed.lacksDeletionAfter(since));
-  const anew = received.basis !== initial.basis || isExpired;
-  const { strandedMs, visits } = received.trail;
-  const own = visits.find(({ feed }) => feed === database.incarnation);
-  const others = visits.filter((visit) => visit !== own);
+  if (from !== undefined) return false;
+  return (expiresMs > 0 && expiresMs < nowMs) || feed.lacksDeletionAfter(since);
+}
+
+/** Whether the feed lacks the place `since`, the data of the device's own visit here, or a deletion after that place. */
+function hasFeedGap({ feed }: Database, since: string, own: DeviceReplicaVisit | undefined): boolean {
+  if (Number.parseInt(since, 10) > 0 && !feed.readThrough(since)) return true;
+  if (own !== undefined && feed.mayLack(own)) return true;
+  // A position from before the database became leaderless does not expire.
+  return feed.hasForgottenAfter(since);
+}
+
+/** Where the data is that the device saw at other replicas. */
+function locateVisits(
+  services: NodeServices,
+  database: Database,
+  visits: readonly DeviceReplicaVisit[],
+): Promise<SessionDataReachability[]> {
   // The replicas of a log share their feed, so another feed is a former one, or that of a deleted database.
   const sessions = usesLogReplication(services.databases.replication(database.name)) ? undefined : services.sessions;
-  const inPast = (visit: DeviceReplicaVisit) =>
-    database.feed.hasReached(sessionPositionOfReplicaVisit(visit)) ? 'here' : 'nowhere';
-  const locate = async (visit: DeviceReplicaVisit) =>
-    (await sessions?.locate(database, sessionPositionOfReplicaVisit(visit))) ?? inPast(visit);
-  const { kind, trail } = decideSyncAfterReplicaChange(
-    { visits: others, strandedMs },
-    await Promise.all(others.map(locate)),
-    services.clock.now(),
+  return Promise.all(
+    visits.map(async (visit) => {
+      const seen = sessionPositionOfReplicaVisit(visit);
+      return (await sessions?.locate(database, seen)) ?? (database.feed.hasReached(seen) ? 'here' : 'nowhere');
+    }),
   );
-  const isBroken =
-    kind === 'compares' ||
-    (Number.parseInt(since, 10) > 0 && !database.feed.readThrough(since)) ||
-    (own !== undefined && database.feed.mayLack(own)) ||
-    // A position from before the database became leaderless does not expire.
-    database.feed.hasForgottenAfter(since);
-  // The device compares all its documents with this replica, so its earlier visit here no longer matters.
-  const kept = own === undefined || isBroken ? trail.visits : [own, ...trail.visits];
-  return {
-    start: {
-      ...(anew ? initial : { ...received, expiresMs: expiresMs || initial.expiresMs }),
-      ...(isBroken && { since: '0' }),
-      // Otherwise the device may hold a document that is deleted here, in a place before `from`.
-      isPartial: received.isPartial === true && !anew && !isBroken && own !== undefined && others.length === 0,
-      rules: initial.rules,
-      trail: { ...trail, visits: kept },
-    },
-    anew,
-    rewound: isBroken && !anew,
-    // A first sync takes away what it does not bring, and this replica may lag behind the one that the device comes from.
-    doubted: anew && (isBroken || others.length > 0),
-    lag: kind === 'waits' ? lag : undefined,
-  };
 }
 
 /** Whether a pull would bring nothing, and give no other position that matters. @throws TercetError `bad_request` */
