@@ -2,8 +2,12 @@
  * Reads the changes of each database that a connection of `_news` has subscribed to, once for all its streams (change-stream.ts).
  * A database without subscribers has no broadcast.
  *
+ * The simple way is to send the database's name after each change, and let each client pull. But one keystroke in a room of a thousand
+ * devices then costs a thousand requests, which all read and encode the same document. Sending every change as a batch fails too: a
+ * purge or a restore leaves no row in the feed, and an import would fill the node's memory. So the node does both.
+ *
  * The law: a batch says what `_sync` or `_changes` would have brought from the former position, and gives the position that the
- * request would have given. In every unusual case the streams send the database's name, and the clients make that request.
+ * request would have given. For each `NoBatchReason` the streams send the database's name, and the clients make that request.
  *
  * Invariants:
  * 1. A batch shows the replica exactly as it was at its `to`. The store shows only durable writes, and a log applies only committed ones.
@@ -13,8 +17,10 @@
 import { usesLogReplication } from '../../../core/config/strategies.ts';
 import { TercetError } from '../../../core/errors/errors.ts';
 import { formatSessionPositions } from '../../../core/replication/session-positions.ts';
+import type { SyncedDocument } from '../../../core/sync/synced-document.ts';
 import type { NodeServices } from '../../../replication/services/node-services.ts';
 import type { Database } from '../../../storage/database/database.ts';
+import type { ChangeRow } from '../../../storage/database/model.ts';
 import type { HttpServerState } from '../../http/exchange/exchange.ts';
 import { sessionIdentityOf } from '../../http/request/session-consistency.ts';
 import { formatGroupPosition } from '../../http/request/single-leader.ts';
@@ -42,6 +48,40 @@ const rowLength = 200;
 const gatherMs = { min: 5, perReceiver: 0.1, max: 200 };
 /** A log delays what it applies, to share an fsync with later writes. After so long without a change, none is likely to come. */
 const quietMs = 50;
+
+type NoBatchReason =
+  /** The node does not answer reads of the database now, or did not at the former position. */
+  | 'not_serving'
+  | 'read_failed'
+  /** Another replica has taken the name, as after a restore or a switch of the strategy. */
+  | 'other_replica'
+  /** Something has changed that no row tells, as with a purge or new rules: see `streamVersionOf`. */
+  | 'other_version'
+  /** The update has added no change to the feed. */
+  | 'no_new_change'
+  | 'too_many_changes'
+  /** No subscriber may read the database. */
+  | 'no_reader'
+  | 'too_large'
+  /** One of the changes is a deletion that the replica has forgotten already. */
+  | 'forgotten_deletion';
+
+interface ReadBatch {
+  readonly kind: 'batch';
+  readonly from: BroadcastPosition;
+  readonly to: BroadcastPosition;
+  readonly rows: readonly { readonly row: ChangeRow; readonly synced: SyncedDocument | undefined }[];
+  /** The memory of the rows, in characters. */
+  readonly length: number;
+  readonly hasDevices: boolean;
+  readonly hasEveryChange: boolean;
+}
+
+type ReadOutcome =
+  | ReadBatch
+  /** The store has shown a later commit during the read. */
+  | { readonly kind: 'overtaken' }
+  | { readonly kind: 'name'; readonly reason: NoBatchReason };
 
 interface NodeBroadcasts {
   readonly byName: Map<string, DatabaseBroadcast>;
@@ -140,19 +180,30 @@ class DatabaseBroadcast {
   }
 
   #publish(): void {
-    const services = this.#services;
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
-    const from = this.#position;
-    const to = this.#unlessFailing(() => readBroadcastPosition(services, this.#name));
-    const changes = from && to && this.#unlessFailing(() => this.#read(from, to));
-    if (changes === 'overtaken') {
-      // The next commit calls at once, and no other one can overtake that read. The timer is for a commit that fails.
-      this.#nextReadMs = 0;
-      this.#publishAfter(gatherMs.min);
-      return;
+    const to = this.#unlessFailing(() => readBroadcastPosition(this.#services, this.#name));
+    const outcome = this.#unlessFailing(() => this.#read(this.#position, to)) ?? nameBecause('read_failed');
+    switch (outcome.kind) {
+      case 'batch': {
+        const changes = this.#unlessFailing(() => this.#prepare(outcome));
+        this.#send(to, changes);
+        break;
+      }
+      case 'name':
+        this.#send(to, undefined);
+        break;
+      case 'overtaken':
+        // The next commit calls at once, and no other one can overtake that read. The timer is for a commit that fails.
+        this.#nextReadMs = 0;
+        this.#publishAfter(gatherMs.min);
     }
+  }
+
+  /** Brings all streams to the position: by these changes, or without them by the database's name. */
+  #send(to: BroadcastPosition | undefined, changes: BroadcastChanges | undefined): void {
     this.#moveTo(to);
+    // Invariant 2.
     if (changes === undefined) this.#cacheKey = undefined;
     let receivers = 0;
     for (const stream of this.#streams.values()) {
@@ -161,40 +212,40 @@ class DatabaseBroadcast {
       else stream.publish(changes);
     }
     const pauseMs = Math.min(Math.max(gatherMs.min, receivers * gatherMs.perReceiver), gatherMs.max);
-    this.#nextReadMs = services.clock.monotonic() + pauseMs;
+    this.#nextReadMs = this.#services.clock.monotonic() + pauseMs;
   }
 
-  /** Undefined: no batch can tell what has happened. `overtaken`: the store has shown a later commit during the read. */
-  #read(from: BroadcastPosition, to: BroadcastPosition): BroadcastChanges | 'overtaken' | undefined {
+  /** Decides what the streams get for the changes between two positions. It changes nothing. */
+  #read(from: BroadcastPosition | undefined, to: BroadcastPosition | undefined): ReadOutcome {
+    if (from === undefined || to === undefined) return nameBecause('not_serving');
     const { database } = to;
     const count = to.place - from.place;
-    if (database !== from.database || to.version !== from.version || count <= 0 || count > changesMax) return undefined;
+    if (database !== from.database) return nameBecause('other_replica');
+    if (to.version !== from.version) return nameBecause('other_version');
+    if (count <= 0) return nameBecause('no_new_change');
+    if (count > changesMax) return nameBecause('too_many_changes');
     const topics = [...this.#streams.values()].filter((stream) => stream.firstReader()).map(({ topic }) => topic);
-    if (topics.length === 0) return undefined;
-    const hasDevices = topics.some(({ format }) => format === 'sync');
-    const includeDocuments = topics.some(
-      ({ format, includesDocuments, selector }) =>
-        format === 'changes' && (includesDocuments || selector !== undefined),
-    );
+    if (topics.length === 0) return nameBecause('no_reader');
     const lengthMax = this.#node.heldLength > heldLengthMax ? smallReadLengthMax : readLengthMax;
-    const read = [];
-    let length = 0;
-    for (const row of database.feed.recentRows(from.place, { includeDocuments })) {
-      const synced = hasDevices ? database.readSynced(row.id, recentHistoryGenerations) : undefined;
-      length += rowLength + (row.document?.body.length ?? 0) + (synced ? estimateSyncedDocumentLength(synced) : 0);
-      if (length > lengthMax) return undefined;
-      read.push({ row, synced });
-    }
+    const { hasDevices, length, rows } = readRowsAfter(from, topics, lengthMax);
+    if (length > lengthMax) return nameBecause('too_large');
     // Invariant 1.
-    if (database.feed.visiblePosition().through !== to.place) return 'overtaken';
+    if (database.feed.visiblePosition().through !== to.place) return { kind: 'overtaken' };
     // A change leaves no row if its document has changed again, or was a deletion that the replica has forgotten.
-    const hasEveryChange = read.length === count;
-    if (!hasEveryChange && database.feed.lacksDeletionAfter(from.sequence)) return undefined;
+    const hasEveryChange = rows.length === count;
+    if (!hasEveryChange && database.feed.lacksDeletionAfter(from.sequence)) return nameBecause('forgotten_deletion');
+    return { kind: 'batch', from, to, rows, length, hasDevices, hasEveryChange };
+  }
+
+  /** Passes the documents through the cache, which gives the bases of their deltas. */
+  #prepare({ from, hasDevices, hasEveryChange, length, rows, to }: ReadBatch): BroadcastChanges {
+    const { database } = to;
     this.#cacheKey = hasDevices ? (this.#cacheKey ?? ++this.#node.lastCacheKey) : undefined;
-    const changes = read.map(({ row, synced }) => {
+    const changes = rows.map(({ row, synced }) => {
       const sent = synced && this.#node.sent.replace(`${this.#cacheKey} ${row.id}`, synced);
       // A wrong base makes every receiver pull, which costs more than the whole document.
-      const findFormer = () => sent ?? (hasEveryChange ? readPredecessorDocument(database, synced!) : undefined);
+      const findFormer = () =>
+        sent ?? (synced && hasEveryChange ? readPredecessorDocument(database, synced) : undefined);
       return new EncodedChange(row, synced, findFormer);
     });
     // If this node fails, the others can then tell that they have what the devices have seen.
@@ -211,6 +262,27 @@ class DatabaseBroadcast {
       return undefined;
     }
   }
+}
+
+function nameBecause(reason: NoBatchReason): ReadOutcome {
+  return { kind: 'name', reason };
+}
+
+/** Reads each document in the forms that the topics need. It stops as soon as the length is above the maximum. */
+function readRowsAfter({ database, place }: BroadcastPosition, topics: readonly StreamTopic[], lengthMax: number) {
+  const hasDevices = topics.some(({ format }) => format === 'sync');
+  const includeDocuments = topics.some(
+    ({ format, includesDocuments, selector }) => format === 'changes' && (includesDocuments || selector !== undefined),
+  );
+  const rows = [];
+  let length = 0;
+  for (const row of database.feed.recentRows(place, { includeDocuments })) {
+    const synced = hasDevices ? database.readSynced(row.id, recentHistoryGenerations) : undefined;
+    length += rowLength + (row.document?.body.length ?? 0) + (synced ? estimateSyncedDocumentLength(synced) : 0);
+    if (length > lengthMax) break;
+    rows.push({ row, synced });
+  }
+  return { hasDevices, length, rows };
 }
 
 export function readBroadcastPosition(services: NodeServices, name: string): BroadcastPosition | undefined {
