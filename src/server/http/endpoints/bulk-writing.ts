@@ -13,7 +13,7 @@ import {
   insertDeviceRevisions,
   parseDeviceUploadMetadata,
 } from '../../sync/device-writes.ts';
-import { expandPushedDeltas } from '../../sync/pushed-deltas.ts';
+import { type ExpandedPush, expandPushedDeltas } from '../../sync/pushed-deltas.ts';
 import { validateDesignDocument } from '../documents/design-document.ts';
 import {
   buildDocumentEdit,
@@ -47,6 +47,14 @@ import {
   type LocalDocumentWriteRequest,
   parseLocalDocumentWrite,
 } from './local-documents.ts';
+
+interface BulkRequest {
+  /** `edits` make new revisions. `revisions` were made by a replicator's source or by a device. The node refuses `all_or_nothing`. */
+  readonly kind: 'edits' | 'revisions' | 'all_or_nothing';
+  readonly sent: readonly unknown[];
+  readonly device?: DeviceUploadMetadata | undefined;
+  readonly origins?: unknown;
+}
 
 /**
  * A row of the request after parsing. As in CouchDB, an invalid row refuses the whole request if it is a client's own edit, unless
@@ -85,13 +93,9 @@ export async function handleBulkDocs(exchange: HttpExchange, database: Database)
 }
 
 async function writeAll(exchange: HttpExchange, database: Database, body: JsonObject): Promise<void> {
-  const sent = ownJsonField(body, 'docs');
-  if (!Array.isArray(sent)) throw failure('bad_request', '`docs` parameter must be an array.');
-  if (sent.length > limits.bulkDocumentsMax) throw tooManyDocumentsError();
-  const newEdits = ownJsonField(body, 'new_edits') ?? true;
-  if (typeof newEdits !== 'boolean') throw failure('bad_request', '`new_edits` parameter must be a boolean.');
-  if (!newEdits) authorizeReplicatedWrite(exchange, database);
-  const device = newEdits ? undefined : parseDeviceUploadMetadata(exchange, database, ownJsonField(body, 'device'));
+  const request = parseBulkRequest(exchange, database, body);
+  const { device, kind, sent } = request;
+  const newEdits = kind !== 'revisions';
   const expanded = device && (await expandPushedDeltas(exchange, database, device, sent));
   const documents = expanded?.documents ?? sent;
   const rows: Row[] = [];
@@ -102,28 +106,47 @@ async function writeAll(exchange: HttpExchange, database: Database, body: JsonOb
     const pause = yieldIfTimeSliceOver(exchange.tenant);
     if (pause !== undefined) await pause;
   }
-  if (newEdits && ownJsonField(body, 'all_or_nothing') === true) {
+  if (kind === 'all_or_nothing') {
     return sendJsonListInSlices(exchange, { status: 417, around: ['[', ']'] }, rows, (row) =>
       JSON.stringify(allOrNothingErrorRow(row)),
     );
   }
   for (const result of expanded?.refused ?? []) rows.push({ kind: 'finished', result });
-  // Origins go by position, and a refused delta shifts the documents after it.
-  const origins = expanded ? [] : ownJsonField(body, 'origins');
-  const results = await writeRows(
-    exchange,
-    database,
-    { rows, newEdits },
-    { device: expanded?.device ?? device, origins: Array.isArray(origins) ? origins : [] },
-  );
-  for (const result of results)
-    if (result.kind === 'failed' && result.error.limit !== undefined)
-      incrementLimitRefusals(exchange.shared.counters, result.error.limit);
+  const results = await writeRows(exchange, database, { rows, newEdits }, replicationMetadataOf(request, expanded));
+  countLimitRefusals(exchange, results);
   const hasFailed = !newEdits && results.some((result) => result.kind === 'failed');
   const named = hasFailed ? revisionsNamed(documents as JsonObject[]) : undefined;
   await sendJsonListInSlices(exchange, { status: 201, around: ['[', ']'] }, results, (result) =>
     JSON.stringify(resultRow(result, named?.get(result.id))),
   );
+}
+
+/** Checks all but the documents, and the right to send revisions. */
+function parseBulkRequest(exchange: HttpExchange, database: Database, body: JsonObject): BulkRequest {
+  const sent = ownJsonField(body, 'docs');
+  if (!Array.isArray(sent)) throw failure('bad_request', '`docs` parameter must be an array.');
+  if (sent.length > limits.bulkDocumentsMax) throw tooManyDocumentsError();
+  const newEdits = ownJsonField(body, 'new_edits') ?? true;
+  if (typeof newEdits !== 'boolean') throw failure('bad_request', '`new_edits` parameter must be a boolean.');
+  if (newEdits) return { kind: ownJsonField(body, 'all_or_nothing') === true ? 'all_or_nothing' : 'edits', sent };
+  authorizeReplicatedWrite(exchange, database);
+  const device = parseDeviceUploadMetadata(exchange, database, ownJsonField(body, 'device'));
+  return { kind: 'revisions', sent, device, origins: ownJsonField(body, 'origins') };
+}
+
+function replicationMetadataOf(
+  { device, origins }: BulkRequest,
+  expanded: ExpandedPush | undefined,
+): ReplicationMetadata {
+  // Origins go by position, and a refused delta shifts the documents after it.
+  if (expanded !== undefined) return { device: expanded.device, origins: [] };
+  return { device, origins: Array.isArray(origins) ? origins : [] };
+}
+
+function countLimitRefusals({ shared }: HttpExchange, results: readonly RowResult[]): void {
+  for (const result of results)
+    if (result.kind === 'failed' && result.error.limit !== undefined)
+      incrementLimitRefusals(shared.counters, result.error.limit);
 }
 
 /** The answer that CouchDB gives to `all_or_nothing`: nothing was written. */

@@ -55,6 +55,7 @@ import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
 import {
   buildRevisionFromEdit,
   findIdempotentEditOutcome,
+  isLastWriteWins,
   isRepeatableEdit,
   missingAttachmentStubError,
   type RevisionCreationSettings,
@@ -139,7 +140,7 @@ export function applyDocumentEdit(batch: WriteBatch, edit: DocumentEdit, setting
     spendPass(batch, head, writeCostWeights.comparedRevision);
     return failed(edit.id, tooLong);
   }
-  const mayRepeat = head !== undefined && parents.length === 1 && !edit.deleted && isTimed(batch, settings);
+  const mayRepeat = head !== undefined && parents.length === 1 && !edit.deleted && isLastWriteWins(batch, settings);
   const repeated = mayRepeat ? findRepeatedRecord(batch, head, parents[0]!, { attachments: stubs, body }) : undefined;
   const stamp = repeated
     ? repeated.stamp
@@ -152,10 +153,6 @@ export function applyDocumentEdit(batch: WriteBatch, edit: DocumentEdit, setting
   return { kind: 'written', id: edit.id, revision };
 }
 
-function isTimed(batch: WriteBatch, settings: RevisionWriteSettings): boolean {
-  return (batch.leaderless ?? settings).resolver === 'last-write-wins';
-}
-
 /** A deletion that is made under another rule says nothing of its meaning. So a later change of the rule deletes no document. */
 function deleterOf(
   batch: WriteBatch,
@@ -163,7 +160,7 @@ function deleterOf(
   { leaves }: RevisionGraph,
   settings: RevisionWriteSettings,
 ) {
-  if (!isTimed(batch, settings)) return { user };
+  if (!isLastWriteWins(batch, settings)) return { user };
   return { user, deletes: leaves[0]!.deleted ? 'document' : 'side' } as const;
 }
 
@@ -187,22 +184,43 @@ export function applyReplicatedRevision(
   if (isLocal(id)) return failed(id, localIsNoDocument());
   if (!hasValidParentsAndStamp(arrival)) return failed(id, failure('bad_request', 'Malformed parents or stamp.'));
   if (arrival.stamp !== undefined) batch.seeStamp(arrival.stamp);
-  const written: EditOutcome = { kind: 'written', id, revision };
-  if (!settings.isEntry && !settings.isOfClient && isCoveredByPurge(batch, id, arrival)) return written;
+  if (!settings.isEntry && !settings.isOfClient && isCoveredByPurge(batch, id, arrival)) return taken(arrival);
   const present = readDocumentHeadForReplication(batch, id);
   if (present instanceof TercetError) return failed(id, present);
   const head =
     present ?? (batch.leaderless === undefined ? restoreTombstonesFromGrave : documentHeadFromGrave)(batch, id);
-  const known = head === undefined ? undefined : findRevisionGraphNode(head.graph, revision);
-  if (head !== undefined && known !== undefined && (known.stored || !isLeafRevision(head.graph, revision))) {
-    if (batch.isDamaged(id) && !restoreBody(batch, head, arrival)) {
-      return failed(id, failure('missing_stub', 'The content of an attachment is not here.'));
-    }
-    const tooLong = completeKnown(batch, head, arrival, settings);
-    return tooLong === undefined ? written : failed(id, tooLong);
-  }
+  if (head !== undefined && isKnownRevision(head, revision)) return applyKnownRevision(batch, head, arrival, settings);
   const outdated = settings.isOfClient ? checkOutdatedCopy(batch, present, arrival) : undefined;
   if (outdated !== undefined) return failed(id, outdated);
+  return applyNewRevision(batch, head, arrival, settings);
+}
+
+/** A leaf of which the graph has only the id still needs its body, and so counts as new. */
+function isKnownRevision({ graph }: DocumentHead, revision: RevisionId): boolean {
+  const node = findRevisionGraphNode(graph, revision);
+  return node !== undefined && (node.stored || !isLeafRevision(graph, revision));
+}
+
+function applyKnownRevision(
+  batch: WriteBatch,
+  head: DocumentHead,
+  arrival: ReplicatedRevision,
+  settings: RevisionWriteSettings,
+): EditOutcome {
+  const { id } = arrival;
+  if (batch.isDamaged(id) && !restoreBody(batch, head, arrival))
+    return failed(id, failure('missing_stub', 'The content of an attachment is not here.'));
+  const tooLong = completeKnown(batch, head, arrival, settings);
+  return tooLong === undefined ? taken(arrival) : failed(id, tooLong);
+}
+
+function applyNewRevision(
+  batch: WriteBatch,
+  head: DocumentHead | undefined,
+  arrival: ReplicatedRevision,
+  settings: RevisionWriteSettings,
+): EditOutcome {
+  const { id, revision } = arrival;
   const tooMany = checkAttachmentCountLimit(arrival, head);
   if (tooMany !== undefined) return failed(id, tooMany);
   const find = createAncestorAttachmentFinder(batch, head, arrival);
@@ -210,26 +228,57 @@ export function applyReplicatedRevision(
   if (attachments.kind === 'missing') return failed(id, missingAttachmentStubError(attachments.stub));
   // This check comes second: no function can validate a revision that lacks an attachment, so it would stay pending for ever.
   if (!batch.isValidated(arrival)) return retryAfterValidationOutcome(id);
-  const isBuried = head !== undefined && batch.head(id) === undefined;
-  // Replicas that have not forgotten the document yet show merged branches with derived tombstones. A grave does not
-  // need them.
-  if (isBuried && looksLikeDerivedTombstone(revision)) return written;
-  const content = { attachments: attachments.stubs, body: arrival.body };
-  const repeated = head && isTimed(batch, settings) ? recordRepeatedByDevice(batch, head, arrival, content) : undefined;
-  const stamp = repeated
-    ? repeated.stamp
-    : (hlcStampOfDeviceMerge(batch, head, arrival, settings.digest) ??
-      originStamp(batch, head, arrival) ??
-      arrivalStamp(batch, arrival));
+  const placement = choosePlacement(batch, head, arrival);
+  if (placement === 'dropped') return taken(arrival);
+  const stamp = stampOfNewRevision(batch, head, arrival, attachments.stubs, settings);
   const record = { attachments: attachments.stubs, body: arrival.body, stamp };
-  if (isBuried && decideRevisionQuarantine(arrival, leavesOf(head)) === 'quarantine') {
-    return failed(id, quarantine(batch, { ...arrival, ...record }));
+  switch (placement) {
+    case 'quarantined':
+      return failed(id, quarantine(batch, { ...arrival, ...record }));
+    case 'joined':
+    case 'joined_to_grave': {
+      const tooLong = joinIntoGraph(batch, head, arrival, record, settings);
+      if (tooLong !== undefined) return failed(id, tooLong);
+      if (placement === 'joined_to_grave') leaveQuarantine(batch, arrival);
+      resolveSiblingsInBatch(batch, id, settings);
+      return taken(arrival);
+    }
   }
-  const tooLong = joinIntoGraph(batch, head, arrival, record, settings);
-  if (tooLong !== undefined) return failed(id, tooLong);
-  if (isBuried) leaveQuarantine(batch, arrival);
-  resolveSiblingsInBatch(batch, id, settings);
-  return written;
+}
+
+/**
+ * Where a new and valid revision goes. A grave is all that a leaderless replica keeps of a deletion that it has forgotten.
+ *
+ *     the document is    the revision                                  outcome
+ *     new or stored      is any                                        joined
+ *     in a grave         is the derived tombstone of a merged branch   dropped
+ *     in a grave         may undo the deletion by accident             quarantined
+ *     in a grave         is any other                                  joined_to_grave
+ */
+function choosePlacement(batch: WriteBatch, head: DocumentHead | undefined, arrival: ReplicatedRevision) {
+  if (head === undefined || batch.head(arrival.id) !== undefined) return 'joined';
+  // Replicas that have not forgotten the document yet send these tombstones. A grave does not need them.
+  if (looksLikeDerivedTombstone(arrival.revision)) return 'dropped';
+  return decideRevisionQuarantine(arrival, leavesOf(head)) === 'quarantine' ? 'quarantined' : 'joined_to_grave';
+}
+
+/** Where the later edit wins, a device's edit that changes nothing keeps the stamp of the revision that it repeats. */
+function stampOfNewRevision(
+  batch: WriteBatch,
+  head: DocumentHead | undefined,
+  arrival: ReplicatedRevision,
+  attachments: readonly AttachmentStub[],
+  settings: RevisionWriteSettings,
+): HlcStamp | undefined {
+  if (head !== undefined && isLastWriteWins(batch, settings)) {
+    const repeated = recordRepeatedByDevice(batch, head, arrival, { attachments, body: arrival.body });
+    if (repeated !== undefined) return repeated.stamp;
+  }
+  return (
+    hlcStampOfDeviceMerge(batch, head, arrival, settings.digest) ??
+    originStamp(batch, head, arrival) ??
+    arrivalStamp(batch, arrival)
+  );
 }
 
 function costOfArrival({ attachments, parents = [], path }: ReplicatedRevision): number {
@@ -608,6 +657,11 @@ function isLocal(id: string): boolean {
 
 function localIsNoDocument(): TercetError {
   return failure('illegal_docid', 'A local document cannot be written as an ordinary one.');
+}
+
+/** The sender need not send the revision again, whether or not this replica has stored it. */
+function taken({ id, revision }: ReplicatedRevision): EditOutcome {
+  return { kind: 'written', id, revision };
 }
 
 function failed(id: string, error: TercetError): EditOutcome {

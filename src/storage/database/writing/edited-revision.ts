@@ -64,9 +64,10 @@ export type RevisionFromEditResult =
 export function buildRevisionFromEdit(
   batch: WriteBatch,
   head: DocumentHead | undefined,
-  { edit, base }: EditWithBase,
-  { digest, mergesText = false, resolver }: RevisionCreationSettings,
+  based: EditWithBase,
+  settings: RevisionCreationSettings,
 ): RevisionFromEditResult {
+  const { edit, base } = based;
   const generation = base === undefined ? 1 : generationOf(base) + 1;
   if (generation > revisionGenerationMax) return { kind: 'failed', error: lastGenerationError() };
   const before = head !== undefined && base !== undefined ? readRevisionBodyInBatch(batch, head, base) : undefined;
@@ -76,30 +77,52 @@ export function buildRevisionFromEdit(
   if (attachments.kind === 'missing') return { kind: 'failed', error: missingAttachmentStubError(attachments.stub) };
   const { stubs } = attachments;
   const parents = base === undefined ? [] : [base, ...others];
-  const { deleted } = edit;
-  // Where the later edit wins, equal edits on two nodes need a time each. No key of a client has a tab.
-  const isTimed = (batch.leaderless ?? { resolver }).resolver === 'last-write-wins';
-  const idempotencyKey = edit.idempotencyKey ?? (isTimed ? `\t${batch.node}` : undefined);
-  // An edit with a key makes the same revision on every node.
-  const writer = mergesText ? `${base} ${idempotencyKey ?? batch.node}` : undefined;
-  const text = { edited: edit.body, before: before?.body, always: mergesText, writer };
-  const body =
-    deleted || !editMayNeedCrdtState(text)
-      ? edit.body
-      : (edit.states?.bodyOf(batch, { id: edit.id, base }, text) ??
-        tryAddCrdtStateOnMainThread(batch, text) ??
-        retryAfterValidationError);
+  const body = edit.deleted ? edit.body : bodyWithTextState(batch, based, before, settings);
   if (body instanceof TercetError) return { kind: 'failed', error: body };
-  const attachmentDigests = stubs.map((stub) => [stub.name, stub.blob] as const);
-  const { fieldRules } = batch;
-  // Equal edits count twice, but equal resolutions of a conflict count once. The time is for a node that has lost its earlier edit.
-  const ownKey =
-    fieldRules && parents.length < 2 ? `\t${batch.node} ${batch.incarnation} ${batch.latestTimeMs}` : undefined;
-  // The repetition of a deletion finds no sides any more, and must still find its revision.
-  const named = deleted && edit.idempotencyKey !== undefined ? parents.slice(0, 1) : parents;
-  const content = { parents: named, deleted, body, attachmentDigests, idempotencyKey: idempotencyKey ?? ownKey };
-  const revision = deriveRevisionId(content, revisionDigestUnderRules(digest, fieldRules));
+  const content = {
+    // The repetition of a deletion finds no sides any more, and must still find its revision.
+    parents: edit.deleted && edit.idempotencyKey !== undefined ? parents.slice(0, 1) : parents,
+    deleted: edit.deleted,
+    body,
+    attachmentDigests: stubs.map((stub) => [stub.name, stub.blob] as const),
+    idempotencyKey: keyOfEdit(batch, edit, settings) ?? keyUnderFieldRules(batch, parents),
+  };
+  const revision = deriveRevisionId(content, revisionDigestUnderRules(settings.digest, batch.fieldRules));
   return { kind: 'made', revision, parents, stubs, body };
+}
+
+export function isLastWriteWins(batch: WriteBatch, settings: RevisionCreationSettings): boolean {
+  return (batch.leaderless ?? settings).resolver === 'last-write-wins';
+}
+
+/** Tells the edit from an equal one. Where the later edit wins, equal edits on two nodes need a time each. No key of a client has a tab. */
+function keyOfEdit(batch: WriteBatch, edit: DocumentEdit, settings: RevisionCreationSettings): string | undefined {
+  return edit.idempotencyKey ?? (isLastWriteWins(batch, settings) ? `\t${batch.node}` : undefined);
+}
+
+/** Equal edits count twice, but equal resolutions of a conflict count once. The time is for a node that has lost its earlier edit. */
+function keyUnderFieldRules(batch: WriteBatch, parents: readonly RevisionId[]): string | undefined {
+  if (!batch.fieldRules || parents.length > 1) return undefined;
+  return `\t${batch.node} ${batch.incarnation} ${batch.latestTimeMs}`;
+}
+
+/** The state of a shared text was prepared before the batch, or is cheap enough to make here. Otherwise the edit has to come again. */
+function bodyWithTextState(
+  batch: WriteBatch,
+  { edit, base }: EditWithBase,
+  before: RevisionBodyRecord | undefined,
+  settings: RevisionCreationSettings,
+): Uint8Array | TercetError {
+  const { mergesText = false } = settings;
+  // An edit with a key makes the same revision on every node.
+  const writer = mergesText ? `${base} ${keyOfEdit(batch, edit, settings) ?? batch.node}` : undefined;
+  const text = { edited: edit.body, before: before?.body, always: mergesText, writer };
+  if (!editMayNeedCrdtState(text)) return edit.body;
+  return (
+    edit.states?.bodyOf(batch, { id: edit.id, base }, text) ??
+    tryAddCrdtStateOnMainThread(batch, text) ??
+    retryAfterValidationError
+  );
 }
 
 /** Whether another node may make the same revision of this edit. */
