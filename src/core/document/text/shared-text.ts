@@ -136,6 +136,19 @@ export interface CrdtStateOptions {
   };
 }
 
+/** An edit's body and the body that it replaces, each with its state if it has a readable one. */
+interface OpenedEdit {
+  readonly body: JsonObject;
+  readonly own: Doc | undefined;
+  readonly parent: JsonObject;
+  readonly former: Doc | undefined;
+}
+
+type StateOutcome =
+  | { readonly kind: 'as_sent' }
+  | { readonly kind: 'rich_without_history'; readonly former: Doc }
+  | { readonly kind: 'edits_parent' };
+
 /**
  * The body of an edit, with the state of the text that it replaces. A plain text stays as it was sent.
  * @param before the body that the edit replaces, if there is one
@@ -146,46 +159,88 @@ export function attachCrdtState(
   before: Uint8Array | undefined,
   options: CrdtStateOptions,
 ): Uint8Array {
-  const { always, digest, writer } = options;
-  if (!mayNeedCrdtState(edited, before, always)) return edited;
+  if (!mayNeedCrdtState(edited, before, options.always)) return edited;
   const body = parseLosslessJson(edited) as JsonObject;
   const parent = before === undefined ? {} : (parseLosslessJson(before) as JsonObject);
   if (hasSameTextFields(body, parent)) return edited;
   const withFields = (fields: JsonObject) => encoder.encode(canonicalStoredJson({ ...body, ...fields }));
-  const former = decodeStoredYjsState(parent);
+  const opened = { body, parent, former: decodeStoredYjsState(parent), own: decodeStoredYjsState(body) };
+  const outcome = chooseStateOfEdit(opened, options);
+  switch (outcome.kind) {
+    case 'as_sent':
+      return edited;
+    case 'rich_without_history':
+      return withFields(yjsDocToBodyFields(richTextWithoutHistory(outcome.former, options.digest)));
+    case 'edits_parent':
+      return withFields(editStateOfParent(opened, options));
+  }
+}
+
+/**
+ * The first case that fits counts.
+ *
+ *     the edit                                                             outcome
+ *     has `"yjs": null`, and keeps the words of a rich text                rich_without_history
+ *     has `"yjs": null`                                                    as_sent
+ *     brings back a rich text that the parent has erased                   edits_parent
+ *     replaces a body without a state, and texts need none                 as_sent
+ *     has a state that gives its text and continues that of the parent     as_sent
+ *     has no state, an old one, or one with another text                   edits_parent
+ */
+function chooseStateOfEdit(opened: OpenedEdit, { always, digest }: CrdtStateOptions): StateOutcome {
+  const { body, former, own, parent } = opened;
   // A client takes the state away with `null`. The words of a rich text cannot stay without their blocks.
   if (body.yjs === null) {
-    const staysRich = former !== undefined && isRichText(former) && body.text && body.text === wordsOfRichText(former);
-    return staysRich ? withFields(yjsDocToBodyFields(richTextWithoutHistory(former, digest))) : edited;
+    const staysRich = former !== undefined && isRichText(former) && hasWordsOfRichText(body, former);
+    return staysRich ? { kind: 'rich_without_history', former } : { kind: 'as_sent' };
   }
-  const own = decodeStoredYjsState(body);
-  const undoesErasure =
-    parent.yjs === null &&
-    own !== undefined &&
-    isRichText(own) &&
-    isBeforeRichTextErasure(own, yjsDocOfDocumentBody(parent, digest));
-  if (!undoesErasure) {
-    if (former === undefined && !always) return edited;
-    const isCurrent = own !== undefined && textFieldOfYjsDoc(own) === textFieldOfDocumentBody(body);
-    if (isCurrent && continuesState(body, own, former && { body: parent, doc: former })) return edited;
-  }
+  if (undoesRichTextErasure(opened, digest)) return { kind: 'edits_parent' };
+  if (former === undefined && !always) return { kind: 'as_sent' };
+  const isCurrent = own !== undefined && textFieldOfYjsDoc(own) === textFieldOfDocumentBody(body);
+  if (isCurrent && continuesState(body, own, former && { body: parent, doc: former })) return { kind: 'as_sent' };
+  return { kind: 'edits_parent' };
+}
+
+function hasWordsOfRichText({ text }: JsonObject, doc: Doc): boolean {
+  return Boolean(text) && text === wordsOfRichText(doc);
+}
+
+function undoesRichTextErasure({ own, parent }: OpenedEdit, digest: DigestFunction): boolean {
+  if (parent.yjs !== null || own === undefined || !isRichText(own)) return false;
+  return isBeforeRichTextErasure(own, yjsDocOfDocumentBody(parent, digest));
+}
+
+/** A parent that a replicator has brought may have a text or an erasure that its state lacks. */
+function completeStateOfParent({ former, parent }: OpenedEdit, digest: DigestFunction): Doc {
   const doc = former ?? createEmptyYjsDoc();
   if (parent.yjs === null || !yjsDocHasTextOf(doc, parent)) {
     const known = snapshot(doc);
     recordInferredTextEdit(editYjsDocToMatchBody(doc, parent, digest), known, digest);
   }
-  const bringsRichText = own !== undefined && hasRichTextFlag(own) && body.text && body.text === wordsOfRichText(own);
+  return doc;
+}
+
+/** Joins the edit's state into that of the parent, and edits the result until it has the edit's text. Returns the fields to store. */
+function editStateOfParent(opened: OpenedEdit, options: CrdtStateOptions): JsonObject {
+  const { body, own, parent } = opened;
+  const { digest, writer } = options;
+  const doc = completeStateOfParent(opened, digest);
+  const bringsRichText = own !== undefined && hasRichTextFlag(own) && hasWordsOfRichText(body, own);
+  // A rich text replaces a plain one.
   if (bringsRichText && !isRichText(doc)) editYjsTextToMatch(doc, '', digest, writer, 'writer');
   if (own !== undefined && !isBeforeRichTextErasure(own, doc)) mergeYjsDocInto(doc, own);
   const hasOwnText = lacksRichTextFlag(doc) && body.text !== parent.text && !yjsDocHasTextOf(doc, body);
-  if (bringsRichText || (isRichText(doc) && !hasOwnText))
-    return withFields(yjsDocToBodyFields(editRichText(doc, { body, own, parent }, options)));
+  if (bringsRichText || (isRichText(doc) && !hasOwnText)) return yjsDocToBodyFields(editRichText(doc, opened, options));
+  return { yjs: yjsDocToBodyFields(editPlainText(doc, body, options)).yjs };
+}
+
+function editPlainText(doc: Doc, body: JsonObject, { digest, writer }: CrdtStateOptions): Doc {
   // Documents that begin with the same text have the same state, so that later edits of both fit together.
   if (doc.store.clients.size === 0)
     flagTextAsHavingProvenance(editYjsTextToMatch(doc, textFieldOfDocumentBody(body), digest), digest);
   else editYjsTextToMatch(doc, textFieldOfDocumentBody(body), digest, writer, 'writer');
   dropUnwantedTextHistory(doc);
-  return withFields({ yjs: yjsDocToBodyFields(doc).yjs });
+  return doc;
 }
 
 /** A rich text that has lost its history is a copy, so it would stand twice in a join with a state from before. */
@@ -194,11 +249,7 @@ function isBeforeRichTextErasure(state: Doc, other: Doc): boolean {
 }
 
 /** @param doc has the states of the parent and of the body */
-function editRichText(
-  doc: Doc,
-  { body, own, parent }: { readonly body: JsonObject; readonly own: Doc | undefined; readonly parent: JsonObject },
-  { digest, edit }: CrdtStateOptions,
-): Doc {
+function editRichText(doc: Doc, { body, own, parent }: OpenedEdit, { digest, edit }: CrdtStateOptions): Doc {
   const [text, words] = [textFieldOfDocumentBody(body), wordsOfRichText(doc)];
   const isOfOwnState = own !== undefined && body.yjs !== parent.yjs && isRichText(own) && yjsDocHasTextOf(own, body);
   // The parent's text is passed on, also beside a newer state. But it may be a plain one that a rich text replaces.

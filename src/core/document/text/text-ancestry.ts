@@ -28,63 +28,117 @@ import { unionYjsSnapshots } from './yjs-snapshots.ts';
 const depthMax = 8;
 const pairedSidesMax = 4;
 
-/** @param bodyOf gives the bodies of the sides, too, and undefined for one that is not stored */
+/** Gives the bodies of the sides, too, and undefined for one that is not stored. */
+type BodyLookup = (revision: RevisionId) => JsonObject | undefined;
+
+interface Branch {
+  readonly side: RevisionId;
+  /** See {@link ancestorsWithSources}. */
+  readonly ancestors: ReadonlySet<RevisionId>;
+}
+
+/** The place where the branches have parted. */
+interface Fork {
+  /** The nearest common ancestors, and the bodies of those that are stored. */
+  readonly nearest: readonly RevisionId[];
+  readonly bodies: readonly JsonObject[];
+  /** The revisions since, each with the number of sides that descend from it. */
+  readonly descendantCounts: ReadonlyMap<RevisionId, number>;
+}
+
+interface BranchTrace {
+  /**
+   *     complete         the node has each revision, and none has words from outside the branch
+   *     has_gap          the node lacks the body of a revision, which may have been a merge
+   *     may_have_mixed   a revision has merged a source of which the side does not know, or was edited live
+   */
+  readonly kind: 'complete' | 'has_gap' | 'may_have_mixed';
+  readonly side: RevisionId;
+  readonly sources: readonly RevisionId[];
+}
+
+/** The result has a `text` only if the sides certainly share that text, and nothing more. */
 export function findTextMergeAncestry(
   graph: RevisionGraph,
   sides: readonly RevisionId[],
-  bodyOf: (revision: RevisionId) => JsonObject | undefined,
+  bodyOf: BodyLookup,
   depth = 0,
 ): TextMergeAncestry {
+  const branches = sides.map((side) => ({ side, ancestors: ancestorsWithSources(graph, side, bodyOf(side)) }));
+  const fork = findFork(graph, branches, bodyOf);
+  const { bodies, nearest } = fork;
+  const text = mayShareMore(graph, fork) ? undefined : textAtFork(graph, fork, bodyOf, depth);
+  if (text === undefined) return { bodies };
+  const continues = createContinuesPredicate(nearest, bodies);
+  const sharesState = bodies.some(decodeStoredYjsState);
+  // No trace ends early, so that a caller learns at once which bodies it has to read.
+  const traces = branches.map((branch) => traceBranch(graph, branch, fork, bodyOf, continues));
+  const isCertain = ({ kind, side }: BranchTrace) =>
+    kind === 'complete' || (kind === 'has_gap' && !sharesState && !mayHideMerge(graph, side));
+  return traces.every(isCertain) ? { bodies, text, sources: traces.flatMap(({ sources }) => sources) } : { bodies };
+}
+
+function findFork(graph: RevisionGraph, branches: readonly Branch[], bodyOf: BodyLookup): Fork {
   const descendantCounts = new Map<RevisionId, number>();
-  const ancestorSets = new Map(sides.map((side) => [side, ancestorsWithSources(graph, side, bodyOf(side))]));
-  for (const ancestors of ancestorSets.values())
+  for (const { ancestors } of branches)
     for (const revision of ancestors) descendantCounts.set(revision, (descendantCounts.get(revision) ?? 0) + 1);
   const nearest: RevisionId[] = [];
   const bodies: JsonObject[] = [];
   // The newest revisions come first, and each takes its own ancestors off the list.
   for (const { revision } of graph.nodes) {
-    if (descendantCounts.get(revision) !== sides.length) continue;
+    if (descendantCounts.get(revision) !== branches.length) continue;
     const body = bodyOf(revision);
     nearest.push(revision);
     if (body !== undefined) bodies.push(body);
     for (const older of ancestorsWithSources(graph, revision, body)) descendantCounts.delete(older);
   }
-  const mayShareMore = [...descendantCounts].some(
-    ([revision, count]) => count > 1 || !hasKnownAncestry(graph, revision),
-  );
-  if (mayShareMore || bodies.length < nearest.length) return { bodies };
-  let text: string | undefined = textFieldOfDocumentBody(bodies[0] ?? {});
-  if (bodies.length > 1) {
-    const before = depth < depthMax ? findTextMergeAncestry(graph, nearest, bodyOf, depth + 1).text : undefined;
-    text = before === undefined ? undefined : threeWayMergeByWords(before, bodies.map(textFieldOfDocumentBody));
-  }
-  if (text === undefined) return { bodies };
-  const continues = createContinuesPredicate(nearest, bodies);
+  return { nearest, bodies, descendantCounts };
+}
+
+/** Whether some of the sides share a revision after the fork, or a history breaks off before it gets there. */
+function mayShareMore(graph: RevisionGraph, { descendantCounts }: Fork): boolean {
+  return [...descendantCounts].some(([revision, count]) => count > 1 || !hasKnownAncestry(graph, revision));
+}
+
+/** The merged text of the nearest common ancestors. Undefined when one is not stored, or when their merge is not certain. */
+function textAtFork(
+  graph: RevisionGraph,
+  { bodies, nearest }: Fork,
+  bodyOf: BodyLookup,
+  depth: number,
+): string | undefined {
+  if (bodies.length < nearest.length) return undefined;
+  if (bodies.length < 2) return textFieldOfDocumentBody(bodies[0] ?? {});
+  const before = depth < depthMax ? findTextMergeAncestry(graph, nearest, bodyOf, depth + 1).text : undefined;
+  return before === undefined ? undefined : threeWayMergeByWords(before, bodies.map(textFieldOfDocumentBody));
+}
+
+/** Walks back from a side to the fork. A state that was passed on since the fork knows its own past, so the walk stops there. */
+function traceBranch(
+  graph: RevisionGraph,
+  { ancestors, side }: Branch,
+  { descendantCounts }: Fork,
+  bodyOf: BodyLookup,
+  continues: (state: Doc) => boolean,
+): BranchTrace {
   const sources: RevisionId[] = [];
-  const sharesState = bodies.some(decodeStoredYjsState);
-  let isCertain = true;
-  for (const side of sides) {
-    const toVisit = new Set([side]);
-    let hasGap = false;
-    // The loop does not end early, so that a caller learns at once which bodies it has to read.
-    for (const revision of toVisit) {
-      const body = bodyOf(revision);
-      const state = body && decodeStoredYjsState(body);
-      if (revision !== side) {
-        const named = sourcesIn(graph, state);
-        sources.push(...named);
-        const isKnown = named.every((source) => ancestorSets.get(side)!.has(source));
-        hasGap ||= body === undefined;
-        // An editor may have brought words of another side into its live document.
-        isCertain &&= isKnown && !(state && wasTextEditedLive(state));
-      }
-      if (state && continues(state)) continue;
-      for (const parent of findRevisionGraphNode(graph, revision)?.parents ?? [])
-        if (descendantCounts.has(parent)) toVisit.add(parent);
+  let [hasGap, wasLive] = [false, false];
+  const toVisit = new Set([side]);
+  for (const revision of toVisit) {
+    const body = bodyOf(revision);
+    const state = body && decodeStoredYjsState(body);
+    if (revision !== side) {
+      sources.push(...sourcesIn(graph, state));
+      hasGap ||= body === undefined;
+      wasLive ||= state !== undefined && wasTextEditedLive(state);
     }
-    if (hasGap && (sharesState || mayHideMerge(graph, side))) isCertain = false;
+    if (state && continues(state)) continue;
+    for (const parent of findRevisionGraphNode(graph, revision)?.parents ?? [])
+      if (descendantCounts.has(parent)) toVisit.add(parent);
   }
-  return isCertain ? { bodies, text, sources } : { bodies };
+  // An editor may have brought words of another side into its live document.
+  if (wasLive || !sources.every((source) => ancestors.has(source))) return { kind: 'may_have_mixed', side, sources };
+  return { kind: hasGap ? 'has_gap' : 'complete', side, sources };
 }
 
 /** A merge by hand, by a live document or by release 0.3.0 has no flag. Only the end of the merged side tells of it. */
