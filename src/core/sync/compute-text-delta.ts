@@ -5,8 +5,12 @@
  * It walks both texts while they are equal. After a difference it looks for an *anchor*: the nearest piece that both have. The parts before
  * the anchor are then compared with shorter anchors. Long ones come first, because in a list of similar records a short one would pair
  * each record with its neighbour.
+ *
+ * Invariants:
+ * 1. Replacements follow each other within the base, and do not overlap. A delta cannot go back: a negative number skips forward.
  */
 
+import { assert } from '../errors/errors.ts';
 import type { TextDelta } from './text-delta.ts';
 
 interface Replacement {
@@ -38,6 +42,7 @@ export function computeTextDelta(base: string, text: string): TextDelta {
     ({ inserted, skipped, start }) => {
       const copied = start - end;
       end = start + skipped;
+      assert(copied >= 0 && end <= base.length, 'text delta invariant 1: replacements are in order');
       return [copied, -skipped, inserted].filter(Boolean);
     },
   );
@@ -70,12 +75,8 @@ function findAnchor(base: string, text: string, length: number, budget: Budget):
   if (Math.min(base.length, text.length) < length) return [base.length, text.length];
   const [baseOffsets, textOffsets] = [new Map<number, number>(), new Map<number, number>()];
   const [nextOfBase, nextOfText] = [rollingHash(base, length), rollingHash(text, length)];
-  const isAnchor = (from: number | undefined, at: number | undefined) =>
-    from !== undefined &&
-    at !== undefined &&
-    at + length <= text.length &&
-    !splitsPair(text, at) &&
-    base.startsWith(text.slice(at, at + length), from);
+  const isAnchor = (from: number, at: number) =>
+    at + length <= text.length && !splitsPair(text, at) && base.startsWith(text.slice(at, at + length), from);
   const last = Math.max(base.length, text.length) - length;
   for (let offset = 0; offset <= last && budget.steps-- > 0; offset++) {
     const [ofBase, ofText] = [nextOfBase(), nextOfText()];
@@ -84,8 +85,8 @@ function findAnchor(base: string, text: string, length: number, budget: Budget):
       if (!textOffsets.has(ofText)) textOffsets.set(ofText, offset);
     }
     const [from, at] = [baseOffsets.get(ofText), textOffsets.get(ofBase)];
-    if (isAnchor(from, offset)) return [from!, offset];
-    if (isAnchor(offset, at)) return [offset, at!];
+    if (from !== undefined && isAnchor(from, offset)) return [from, offset];
+    if (at !== undefined && isAnchor(offset, at)) return [offset, at];
   }
   return [base.length, text.length];
 }

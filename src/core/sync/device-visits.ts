@@ -15,6 +15,7 @@
  * 2. A device that waits does not say `synced`, and takes no version for lost.
  */
 
+import { assert } from '../errors/errors.ts';
 import type { SessionFeedPosition } from '../replication/session-positions.ts';
 
 /** A reader has seen the data up to the sequence `place` of a feed, at this time. */
@@ -55,6 +56,7 @@ export function decideSyncAfterReplicaChange(
   locations: readonly SessionDataReachability[],
   nowMs: number,
 ): SyncAfterReplicaChangeDecision {
+  assert(locations.length === trail.visits.length, 'visits invariant 1: a visit ends only by its own location');
   const visits = trail.visits.filter((_, at) => locations[at] !== 'here');
   if (visits.length === 0) return { kind: 'covered', trail: { visits } };
   // The visit to this replica needs a slot, too (invariant 1).

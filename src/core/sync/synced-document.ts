@@ -6,6 +6,9 @@
  *
  * In a history the next revision is the parent, unless `<` names the parents. `!` flags a tombstone. Bodies stay text, so long
  * numbers survive, and a device stores thousands of documents without building their graphs.
+ *
+ * Invariants:
+ * 1. A document is built from a graph that has a leaf. An empty history would tell the device that the document is gone.
  */
 
 import type { AttachmentStub } from '../document/document.ts';
@@ -19,6 +22,7 @@ import {
   type RevisionGraphNode,
 } from '../document/graph/revision-graph.ts';
 import type { FieldRules } from '../document/merge/field-rules.ts';
+import { assert } from '../errors/errors.ts';
 import type { StreamCursor } from './change-batches.ts';
 
 export interface SyncedRevision {
@@ -107,9 +111,11 @@ export function buildSyncedDocument(
   generations = Number.POSITIVE_INFINITY,
   horizon = 0,
 ): SyncedDocument {
+  const winner = graph.leaves[0];
+  assert(winner !== undefined, 'synced document invariant 1: the graph has a leaf');
   const sides = liveLeafRevisionsOf(graph);
   const versions = [...sides, ...conflictAncestorOf(graph)].flatMap((revision) => versionOf(revision) ?? []);
-  const before = generationOf(sides.at(-1) ?? graph.leaves[0]!.revision) - generations;
+  const before = generationOf(sides.at(-1) ?? winner.revision) - generations;
   const cut = before > horizon ? before : undefined;
   const above = countRevisionsAboveGeneration(graph.nodes, cut ?? horizon);
   const oldSides = graph.leaves.filter(({ deleted, revision }) => !deleted && generationOf(revision) <= horizon);

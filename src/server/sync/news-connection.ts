@@ -6,7 +6,7 @@
  * renews its session and finds a node that is cut off.
  */
 
-import { TercetError } from '../../core/errors/errors.ts';
+import { assert, TercetError } from '../../core/errors/errors.ts';
 import { sleepOnClock } from '../../core/runtime/sleep.ts';
 import { Ticker } from '../../core/runtime/ticker.ts';
 import { queueForNextTimeSlice, type Tenant } from '../../core/runtime/time-slices.ts';
@@ -55,10 +55,12 @@ export class NewsConnection implements BatchConnection {
     const { sessionMs } = services.access;
     this.#loginEndMs =
       principal.by === 'cookie' && sessionMs ? services.clock.now() + sessionMs / 2 : principal.untilMs;
-    if (principal.by === 'cookie')
-      this.#stopWatchingSignOuts = services.signOuts?.watch(principal.name!, () => {
+    if (principal.by === 'cookie') {
+      assert(principal.name !== undefined, 'a cookie belongs to an account');
+      this.#stopWatchingSignOuts = services.signOuts?.watch(principal.name, () => {
         this.#loginEndMs = -Infinity;
       });
+    }
     for (const name of names) if (this.#mayRead(name)) this.#recordReadable(name);
     feed.waitSignal.addEventListener('abort', () => this.#wake?.());
   }

@@ -2,6 +2,7 @@
  * Turns the deltas of a device's push (core/sync/pushed-delta.ts) into the documents that it would have sent whole. The handler of
  * `_bulk_docs` calls it before it reads any document, so rights, limits, quotas and validation functions never meet a delta.
  *
+ * Invariants:
  * 1. The node takes all revisions of a document or none. If one lacks its base or fails its checksum, the document gets
  *    `missing_base`, and the device sends them all whole. A merge that arrived before its parent would be judged differently.
  * 2. Decoded documents count against the limits of a request's body, and so do the bases that were read for them.
@@ -12,7 +13,7 @@
 import type { RevisionPath } from '../../core/document/document.ts';
 import { generationOf, parseRevision, type RevisionId, revisionDigestOf } from '../../core/document/graph/revision.ts';
 import { isJsonObject, type JsonObject, keysInSourceOrder } from '../../core/document/json/json-values.ts';
-import { failure, type TercetError } from '../../core/errors/errors.ts';
+import { assert, failure, type TercetError } from '../../core/errors/errors.ts';
 import { concatBuffersYielding } from '../../core/runtime/concat-buffers.ts';
 import { sha256Digest128 } from '../../core/runtime/digest.ts';
 import { yieldIfTimeSliceOver } from '../../core/runtime/time-slices.ts';
@@ -81,11 +82,16 @@ export async function expandPushedDeltas(
     const found = byKey.get(key);
     return found ? { age: found.row.delta.age, marks: found.marks } : device.factsOf(key);
   };
+  const expand = (value: unknown) => {
+    const whole = isDelta(value) ? wholeOf.get(value) : value;
+    assert(whole !== undefined, 'pushed deltas invariant 1: each delta of a taken document is decoded');
+    return whole;
+  };
   const error = missing.size > 0 ? failure('missing_base') : undefined;
   return {
-    documents: sent.filter(isTaken).map((value) => wholeOf.get(value) ?? value),
+    documents: sent.filter(isTaken).map(expand),
     device: { ...device, factsOf },
-    refused: [...missing].map((id) => ({ kind: 'failed', id, error: error! })),
+    refused: error ? [...missing].map((id) => ({ kind: 'failed', id, error })) : [],
   };
 }
 
@@ -154,12 +160,14 @@ function lengthOf(content: RevisionContent | undefined): number {
 
 /** All bodies are one text for the parser of requests, which keeps long numbers and counts the memory of the values. */
 async function parseDecodedRows(exchange: HttpExchange, rows: readonly DecodedRow[]): Promise<readonly unknown[]> {
-  const heads = rows.map(({ path, row }) => ({ _id: row.id, _revisions: path, ...row.rest }));
+  const heads: object[] = [];
   const pieces = [Buffer.from('[')];
-  for (const [at, { body }] of rows.entries()) {
+  for (const [at, { body, path, row }] of rows.entries()) {
     if (!body.startsWith('{')) throw notAnObjectError();
+    const head = { _id: row.id, _revisions: path, ...row.rest };
+    heads.push(head);
     // The parser remembers the names of a long object, so the names of the head have to be in the text.
-    const names = Object.keys(heads[at]!).map((name) => `"${name}":0`);
+    const names = Object.keys(head).map((name) => `"${name}":0`);
     pieces.push(Buffer.from(`${at > 0 ? ',' : ''}{${names}${body === '{}' ? '' : ','}${body.slice(1)}`));
     await yieldIfTimeSliceOver(exchange.tenant);
   }

@@ -7,10 +7,14 @@
  *
  * The trail of visits (core/sync/device-visits.ts) stands behind `since`, where nodes of 0.3.0 pass over it. So do
  * the `r` of the rules and the `p` of a partial first sync, which a node that does not know them drops.
+ *
+ * Invariants:
+ * 1. A position that a node gives has at most `deviceReplicaVisitsMax` visits, whatever position the device has sent. The parser
+ *    would drop a further visit, and the device would not notice the loss of the data that it saw there.
  */
 
 import { usesLogReplication } from '../../core/config/strategies.ts';
-import { failure } from '../../core/errors/errors.ts';
+import { assert, failure } from '../../core/errors/errors.ts';
 import { sha256Digest128 } from '../../core/runtime/digest.ts';
 import type { ChangeSubscription } from '../../core/sync/change-batches.ts';
 import {
@@ -264,6 +268,7 @@ export function formatSyncPosition(database: Database, position: DeviceSyncPosit
   const texts = [here, ...trail.visits.filter((each) => each !== earlier)].map(
     ({ chapter, feed, ms, place }) => `~v${feed}.${place}.${Math.ceil(ms)}${chapter ? `_${chapter}` : ''}`,
   );
+  assert(texts.length <= deviceReplicaVisitsMax, 'sync position invariant 1: the parser keeps every visit');
   if (trail.strandedMs !== undefined) texts.push(`~s${trail.strandedMs}`);
   if (position.rules !== undefined) texts.push(`~r${position.rules}`);
   if (position.isPartial === true) texts.push(partialFlag);

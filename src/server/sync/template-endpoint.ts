@@ -8,7 +8,7 @@
 
 import { leaderWaitTimeoutMs } from '../../core/config/config.ts';
 import { usesLogReplication } from '../../core/config/strategies.ts';
-import { failure } from '../../core/errors/errors.ts';
+import { assert, failure } from '../../core/errors/errors.ts';
 import { formatUnknownNameMessage } from '../../core/errors/nearest-name.ts';
 import { feedPositionsInToken, parseSinceToken } from '../../core/replication/feed-position.ts';
 import { formatSessionPositions } from '../../core/replication/session-positions.ts';
@@ -29,10 +29,11 @@ const checkMs = 1_000;
 export async function handleTemplateUpdates(exchange: HttpExchange): Promise<void> {
   const { clock, templateUpdates } = exchange.services;
   const template = await requireTemplate(exchange);
+  assert(templateUpdates !== undefined, 'a node that has templates can watch them');
   const feed = startFeedResponse(exchange, new Map([...exchange.query, ['feed', 'continuous']]));
   if (feed === undefined) return;
   let change = new AbortController();
-  const watch = templateUpdates!.watch(template, () => change.abort());
+  const watch = templateUpdates.watch(template, () => change.abort());
   feed.waitSignal.addEventListener('abort', () => change.abort());
   try {
     feed.open();
@@ -89,7 +90,11 @@ function lineOf({ databases, node, sessions }: NodeServices, state: TemplateData
   const line = { kind: 'end', db_name: state.name, seq: state.sequence } as const;
   const replication = databases.replication(state.name);
   if (usesLogReplication(replication) || sessions === undefined) return line;
-  const { incarnation, place } = feedPositionsInToken(parseSinceToken(state.sequence))[0]!;
+  const [end] = feedPositionsInToken(parseSinceToken(state.sequence));
+  // A node without a replica has the sequence from a peer.
+  if (end === undefined)
+    throw failure('service_unavailable', `This node cannot read the sequence of ${state.name}: ask another node.`);
+  const { incarnation, place } = end;
   const issuer = { database: sessionIdentityOf(replication), node: node.name, stamp: sessions.stamp };
   return { ...line, after: formatSessionPositions([{ kind: 'place', feed: incarnation, through: place }], issuer) };
 }

@@ -49,7 +49,11 @@ export async function findDocumentsWithUnruledMerges(
   const rules = database.fieldRules();
   if (!Object.values(rules ?? {}).includes('counter')) return found;
   const byDocument = new Map<string, ReplicatedRevision[]>();
-  for (const each of revisions) (byDocument.get(each.id) ?? byDocument.set(each.id, []).get(each.id)!).push(each);
+  for (const each of revisions) {
+    const pushed = byDocument.get(each.id) ?? [];
+    pushed.push(each);
+    byDocument.set(each.id, pushed);
+  }
   // The tombstone that ends a merged side never has the flag.
   const isUnruledMerge = ({ parents = [], revision }: ReplicatedRevision) =>
     looksLikeDerivedTombstone(revision) ? !knowsFields : parents.length > 1 && !wasMadeUnderFieldRules(revision);

@@ -8,9 +8,10 @@
  * 1. Each receiver gets every change that concerns it in a batch, or the database's name after the change.
  * 2. A batch line follows the stream's former line on that connection. Otherwise a start line precedes it.
  * 3. No selector runs for people who may not read the database.
+ * 4. The batches between two interruptions have one version of the feed, for which the name of their stream stands.
  */
 
-import { TercetError } from '../../../core/errors/errors.ts';
+import { assert, TercetError } from '../../../core/errors/errors.ts';
 import { queueForNextTimeSlice, type Tenant, yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import type { StreamStartLine } from '../../../core/sync/change-batches.ts';
 import { computeTextDelta } from '../../../core/sync/compute-text-delta.ts';
@@ -62,6 +63,14 @@ export interface BroadcastChanges {
 
 type StreamLine = Omit<StreamStartLine, 'subscription'>;
 
+interface StreamProgress {
+  /** The end of the last batch, and the basis of its positions. */
+  readonly line: StreamLine;
+  readonly basis: string;
+  /** The end of the changes that the stream has looked at. It lies after the line if the selector has left out the last ones. */
+  readonly reached: BroadcastPosition;
+}
+
 interface Receiver {
   readonly subscription: number;
   /** The last line that it has got. */
@@ -75,8 +84,8 @@ export class ChangeStream {
   readonly #backlog: BroadcastChanges[] = [];
   /** `interrupted`: the receivers have got the name, and the work for them has not ended yet. */
   #state: 'idle' | 'sending' | 'interrupted' = 'idle';
-  /** The end of the last batch, and the basis of its positions. Undefined after an interruption. */
-  #last: { readonly line: StreamLine; readonly basis: string } | undefined;
+  /** Undefined after an interruption. */
+  #last: StreamProgress | undefined;
   #choose: ChangeTextChooser | undefined;
 
   constructor(services: NodeServices, topic: StreamTopic) {
@@ -121,9 +130,9 @@ export class ChangeStream {
       await new Promise<void>((resume) => queueForNextTimeSlice(tenant, resume));
       const taken = this.#backlog.splice(0);
       try {
-        const write = taken.length > 0 ? await this.#encode(tenant, taken) : undefined;
+        const write = taken[0] && (await this.#encode(tenant, this.#last ?? this.#beginAt(taken[0].from), taken));
         cancel?.();
-        if (write !== undefined) await this.#deliver(taken[0]!.to.database, write);
+        if (write !== undefined) await this.#deliver(write);
       } catch (error) {
         cancel?.();
         // The receivers meet an operating error again in their own requests.
@@ -136,11 +145,19 @@ export class ChangeStream {
   }
 
   /** Undefined: there is nothing to send. */
-  async #encode(tenant: Tenant, taken: readonly BroadcastChanges[]): Promise<SharedWrite | undefined> {
-    const { basis, line: from } = this.#last ?? this.#beginAt(taken[0]!.from);
+  async #encode(
+    tenant: Tenant,
+    start: StreamProgress,
+    taken: readonly BroadcastChanges[],
+  ): Promise<SharedWrite | undefined> {
+    const { basis } = start;
     this.#choose ??= await compileChangeTextChooser(tenant, this.topic);
-    let [line, text, length] = [from, '', 0];
-    for (const { changes, to } of taken) {
+    let { line, reached } = start;
+    let [text, length] = ['', 0];
+    for (const { changes, from, to } of taken) {
+      assert(from.place === reached.place, 'stream invariant 1: changes follow each other without a gap');
+      assert(to.version === reached.version, 'stream invariant 4: the version stays until an interruption');
+      reached = to;
       const chosen: string[] = [];
       for (const change of changes) {
         const each = await this.#choose(change);
@@ -160,22 +177,23 @@ export class ChangeStream {
       text += `{"stream":"${line.stream}","to":${line.to},"position":${delta},${session}"changes":[${chosen.join(',')}]}\n`;
     }
     if (this.#state === 'interrupted') return undefined;
-    this.#last = { basis, line };
-    return text === '' ? undefined : { from, to: line, bytes: Buffer.from(text) };
+    this.#last = { basis, line, reached };
+    if (text === '') return undefined;
+    return { database: reached.database, from: start.line, to: line, bytes: Buffer.from(text) };
   }
 
-  #beginAt(at: BroadcastPosition) {
+  #beginAt(at: BroadcastPosition): StreamProgress {
     const { selector } = this.topic;
     const basis = syncBasisOf(at.epoch, selector && JSON.parse(selector));
     const stream = streamNameOf(this.topic, at.version);
-    return { basis, line: { stream, to: at.place, position: this.#positionOf(at, basis) } };
+    return { basis, line: { stream, to: at.place, position: this.#positionOf(at, basis) }, reached: at };
   }
 
   #positionOf({ sequence, syncPosition }: BroadcastPosition, basis: string): string {
     return this.topic.format === 'sync' ? replaceSyncBasis(syncPosition, basis) : sequence;
   }
 
-  async #deliver(database: Database, { bytes, from, to }: SharedWrite): Promise<void> {
+  async #deliver({ bytes, database, from, to }: SharedWrite): Promise<void> {
     const alone = [bytes];
     let count = 0;
     for (const [connection, receiver] of this.receivers) {
@@ -192,6 +210,7 @@ export class ChangeStream {
 
 /** Batch lines that all receivers get alike. */
 interface SharedWrite {
+  readonly database: Database;
   readonly from: StreamLine;
   readonly to: StreamLine;
   readonly bytes: Uint8Array;

@@ -12,10 +12,11 @@
  * Invariants:
  * 1. A batch shows the replica exactly as it was at its `to`. The store shows only durable writes, and a log applies only committed ones.
  * 2. Under the present `#cacheKey`, the cache has documents as they were at `#position`, because every change since has passed it.
+ * 3. A connection subscribes to a topic at most once, because a stream keeps one receiver for it. news-request.ts drops repetitions.
  */
 
 import { usesLogReplication } from '../../../core/config/strategies.ts';
-import { TercetError } from '../../../core/errors/errors.ts';
+import { assert, TercetError } from '../../../core/errors/errors.ts';
 import { formatSessionPositions } from '../../../core/replication/session-positions.ts';
 import type { SyncedDocument } from '../../../core/sync/synced-document.ts';
 import type { NodeServices } from '../../../replication/services/node-services.ts';
@@ -95,7 +96,7 @@ const broadcastsByNode = new WeakMap<HttpServerState, NodeBroadcasts>();
 
 /**
  * From now on the connection gets each change in a batch, or the name after it. The returned function stops that.
- * @param subscription the number by which the client knows the topic. A connection may subscribe to a topic only once
+ * @param subscription the number by which the client knows the topic
  */
 export function subscribeToChanges(
   shared: HttpServerState,
@@ -114,6 +115,7 @@ export function subscribeToChanges(
   const broadcast = node.byName.get(name) ?? new DatabaseBroadcast(shared, node, name);
   node.byName.set(name, broadcast);
   const stream = broadcast.streamOf(topic);
+  assert(!stream.receivers.has(connection), 'broadcast invariant 3: a connection subscribes to a topic once');
   stream.receivers.set(connection, { subscription, line: undefined });
   return () => {
     stream.receivers.delete(connection);
@@ -240,6 +242,7 @@ class DatabaseBroadcast {
   /** Passes the documents through the cache, which gives the bases of their deltas. */
   #prepare({ from, hasDevices, hasEveryChange, length, rows, to }: ReadBatch): BroadcastChanges {
     const { database } = to;
+    assert(rows.length <= to.place - from.place, 'broadcast invariant 1: a batch has no row beyond its end');
     this.#cacheKey = hasDevices ? (this.#cacheKey ?? ++this.#node.lastCacheKey) : undefined;
     const changes = rows.map(({ row, synced }) => {
       const sent = synced && this.#node.sent.replace(`${this.#cacheKey} ${row.id}`, synced);

@@ -1,10 +1,15 @@
 /**
  * Encodes one changed document for the batches of `_news`. Each text is made when the first stream asks for it, and all other
  * streams of the database share it. A stream only chooses among the texts, by its format and selector.
+ *
+ * Invariants:
+ * 1. A change has its document in each form that its streams need. The broadcast reads for the streams that have a reader, and
+ *    hands them the changes in the same step, so no stream joins in between.
  */
 
 import { renderDocument } from '../../../core/document/document.ts';
 import { findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
+import { assert } from '../../../core/errors/errors.ts';
 import { sha256Digest128 } from '../../../core/runtime/digest.ts';
 import type { Tenant } from '../../../core/runtime/time-slices.ts';
 import { TimeLimitedSelector } from '../../../core/selectors/time-limited-selector.ts';
@@ -25,7 +30,7 @@ const decoder = new TextDecoder();
 export class EncodedChange {
   readonly #row: ChangeRow;
   /** Present if a stream has the format `sync`. */
-  readonly synced: SyncedDocument | undefined;
+  readonly #synced: SyncedDocument | undefined;
   /** What up-to-date devices have of the document. Undefined: nothing, or the node cannot tell. */
   readonly former: () => SyncedDocument | undefined;
   #rendered: string | undefined;
@@ -35,7 +40,7 @@ export class EncodedChange {
 
   constructor(row: ChangeRow, synced: SyncedDocument | undefined, findFormer: () => SyncedDocument | undefined) {
     this.#row = row;
-    this.synced = synced;
+    this.#synced = synced;
     let found: [SyncedDocument | undefined] | undefined;
     this.former = () => {
       found ??= [findFormer()];
@@ -43,9 +48,15 @@ export class EncodedChange {
     };
   }
 
+  get synced(): SyncedDocument {
+    assert(this.#synced !== undefined, 'encoded change invariant 1: the broadcast has read for devices');
+    return this.#synced;
+  }
+
   /** The winner, as clients see it. */
   rendered(): string {
-    this.#rendered ??= decoder.decode(renderDocument(this.#row.document!));
+    assert(this.#row.document !== undefined, 'encoded change invariant 1: the broadcast has read the winner');
+    this.#rendered ??= decoder.decode(renderDocument(this.#row.document));
     return this.#rendered;
   }
 
@@ -54,8 +65,9 @@ export class EncodedChange {
     return includesDocument ? `${this.#rowHead},"doc":${this.rendered()}}` : `${this.#rowHead}}`;
   }
 
-  delta(): string {
-    this.#delta ??= JSON.stringify(encodeDocumentDelta(this.synced!, this.former()!, sha256Digest128));
+  /** @param former the result of `former()`, which is the same for all streams */
+  delta(former: SyncedDocument): string {
+    this.#delta ??= JSON.stringify(encodeDocumentDelta(this.synced, former, sha256Digest128));
     return this.#delta;
   }
 
@@ -89,10 +101,10 @@ export async function compileChangeTextChooser(tenant: Tenant, topic: StreamTopi
   }
   const isWanted = await compileDeviceDocumentFilter(tenant, selector);
   return async (change) => {
-    if (!(await isWanted(change.synced!))) return change.removal();
+    if (!(await isWanted(change.synced))) return change.removal();
     const former = change.former();
     // The receivers lack a document that enters their selector. They may also lack an old tombstone.
-    return former !== undefined && former.sides > 0 && (await isWanted(former)) ? change.delta() : change.whole();
+    return former !== undefined && former.sides > 0 && (await isWanted(former)) ? change.delta(former) : change.whole();
   };
 }
 
@@ -106,8 +118,8 @@ export function readPredecessorDocument(
 ): SyncedDocument | undefined {
   const graph = parseRevisionHistory(history);
   let node = sides > 1 ? undefined : graph.leaves[0];
-  while (node?.parents.length === 1) {
-    const rev = node.parents[0]!;
+  while (node?.parents[0] !== undefined && node.parents.length === 1) {
+    const rev = node.parents[0];
     const outcome = database.read(id, { revision: rev });
     if (outcome.kind === 'found') {
       const { body, deleted } = outcome.document;
