@@ -262,7 +262,7 @@ it('creates a database and sends its edits although no chunk can be loaded', asy
   await page.evaluate("notes.put({ _id: 'a' }).then(() => notes.synced())");
   expect(await page.evaluate('ids(notes)')).toEqual(['a']);
   expect(await world.root.database(name as string).get('a')).toBeDefined();
-  await expect(page.evaluate('notes.invite()')).rejects.toThrow('dynamically imported module');
+  expect(await page.evaluate('notes.invite()')).toHaveProperty('code');
 });
 
 it('tabs share one list and one connection, and another tab follows the list when the first one closes', async () => {

@@ -9,7 +9,6 @@ import {
   memoryStorage,
   StorageFullError,
 } from '../../src/sdk/device/device.ts';
-import { lazyDeviceFunctions } from '../../src/sdk/device/on-demand.ts';
 import { upTo } from '../client/scene.ts';
 import { idsIn, LoneNode } from './lone-node.ts';
 import { soon } from './ruled-world.ts';
@@ -184,28 +183,6 @@ describe('an edit comes without a request', () => {
     await notes.synced();
     expect(seen.pulls).toMatchObject([{ ids: ['a'] }]);
     expect(await remote.get('a', { conflicts: true })).toEqual(await notes.get('a'));
-  });
-
-  it('and leaves as a delta, although the code for both could not be loaded at first', async () => {
-    const { name, remote } = await database({}, { n: 0, text: 'tea '.repeat(100) });
-    // Node loads a module only once, so the promise of its export rejects instead.
-    Reflect.set(lazyDeviceFunctions, 'then', (_: unknown, reject: (error: Error) => void) => reject(new TypeError()));
-    const allowLoading = () => void Reflect.deleteProperty(lazyDeviceFunctions, 'then');
-    onTestFinished(allowLoading);
-    const { line, notes } = world.phone(name);
-    await notes.synced();
-    await notes.update('a', patch({ n: 1 })).then(() => notes.synced());
-    allowLoading();
-    const fetched = vi.spyOn(line, 'fetch');
-    let n = 1;
-    const requestsOfTwoEdits = async () => {
-      fetched.mockClear();
-      await remote.update('a', patch({ n: ++n }));
-      await expect.poll(() => notes.get('a'), soon).toMatchObject({ n });
-      await notes.update('a', patch({ n: ++n })).then(() => notes.sent());
-      return Promise.all(fetched.mock.calls.map(([, { body }]) => new Response(body).text()));
-    };
-    await expect.poll(requestsOfTwoEdits, soon).toEqual([expect.stringContaining('"_delta"')]);
   });
 
   it('with its attachment, on a device that keeps all', async () => {

@@ -50,15 +50,6 @@ async function countingPhone(name: string, options: { readonly resolver?: 'merge
     return new Response(response.body?.pipeThrough(counter), response);
   };
   await phone.notes.synced();
-  // The encoder comes on demand, and no edit waits for it.
-  const id = crypto.randomUUID();
-  const pushesDelta = async () => {
-    await phone.notes.update(id, patch({ n: traffic.pushes.length }));
-    await phone.notes.sent();
-    return traffic.pushes.some(hasDelta);
-  };
-  await expect.poll(pushesDelta, { interval: 5 }).toBe(true);
-  traffic.pushes = [];
   return { ...phone, faults, traffic };
 }
 

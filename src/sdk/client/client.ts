@@ -9,7 +9,7 @@ import { DatabaseClient, type DatabaseClientDependencies } from './database-clie
 import { DocumentWriteQueue } from './documents/document-write-queue.ts';
 import { PreviousWrites } from './documents/previous-writes.ts';
 import { checkCallOptions, extractUrlCredentials, refuseMisplacedOptions } from './input/options.ts';
-import { watchOnDemand } from './live/on-demand-watcher.ts';
+import { DatabaseChangeWatcher } from './live/database-change-watcher.ts';
 import { changePassword, createAccount, deleteAccount, type UserAccountHttpTransport } from './people/accounts.ts';
 import { newSharedDatabaseName } from './people/shared-database-names.ts';
 import { createJsonRequester, followSharedDatabases } from './people/shared-databases-feed.ts';
@@ -104,7 +104,7 @@ export class TercetClient {
     this.#components = {
       key,
       calls,
-      watch: watchOnDemand(calls, tabs),
+      watcher: new DatabaseChangeWatcher(calls, tabs),
       writeQueue: new DocumentWriteQueue(),
       previousWrites: new PreviousWrites(calls.session),
       sideReads: new Map(),
@@ -250,7 +250,7 @@ export class TercetClient {
    * @example for await (const lists of tercet.shared('list')) render(lists);
    */
   shared(template?: string, options: Call = {}): AsyncIterable<readonly SharedDatabase[]> {
-    return followSharedDatabases(this.#calls, this.#components.watch, template, options);
+    return followSharedDatabases(this.#calls, this.#components.watcher, template, options);
   }
 
   /**

@@ -25,9 +25,9 @@ import { idAndRevisionOf } from './input/id-and-revision.ts';
 import { checkDocumentIsJson } from './input/json-checks.ts';
 import { checkCallOptions, writeCallOptionNames } from './input/options.ts';
 import { validateDocumentBySchema } from './input/schema.ts';
+import type { DatabaseChangeWatcher } from './live/database-change-watcher.ts';
 import { followRemoteChanges } from './live/feeds.ts';
 import { followRemoteQuery } from './live/live-query.ts';
-import type { WatchDatabase } from './live/on-demand-watcher.ts';
 import { createJsonRequester } from './people/shared-databases-feed.ts';
 import {
   fetchDatabaseMembers,
@@ -77,7 +77,7 @@ export interface DatabaseClientDependencies {
   /** Equal for clients that ask the same addresses in the same way. */
   readonly key: string;
   readonly calls: ClientCallExecutor;
-  readonly watch: WatchDatabase;
+  readonly watcher: DatabaseChangeWatcher;
   readonly writeQueue: DocumentWriteQueue;
   readonly batcher: ClientCallBatcher;
   readonly previousWrites: PreviousWrites;
@@ -316,7 +316,7 @@ export class DatabaseClient<Body extends object> {
     options: Call = {},
   ): AsyncIterable<readonly Doc<DocumentTypeNarrowedByQuery<Body, Asked>>[]> {
     const target = this.#targetOfList(query);
-    return followRemoteQuery(target, target.watch, query as Query<object>, options) as AsyncIterable<never>;
+    return followRemoteQuery(target, target.watcher, query as Query<object>, options) as AsyncIterable<never>;
   }
 
   /**
@@ -327,7 +327,7 @@ export class DatabaseClient<Body extends object> {
   changes<const Asked = unknown>(
     options?: WithTypeCheckedSelector<ChangesOptions, Body, Asked>,
   ): AsyncIterable<Change<Body>> {
-    return followRemoteChanges(this.#target, this.#target.watch, (options ?? {}) as ChangesOptions);
+    return followRemoteChanges(this.#target, this.#target.watcher, (options ?? {}) as ChangesOptions);
   }
 
   /**

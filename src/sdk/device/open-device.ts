@@ -4,6 +4,12 @@ import { invalidCallError } from '../client/client-errors.ts';
 import { randomHex } from '../client/ids/random-ids.ts';
 import { checkSelectorIsJson } from '../client/input/json-checks.ts';
 import { refuseMisplacedOptions } from '../client/input/options.ts';
+import {
+  changePassword,
+  createAccount,
+  deleteAccount,
+  type UserAccountHttpTransport,
+} from '../client/people/accounts.ts';
 import { newSharedDatabaseName, parseSharedDatabaseName } from '../client/people/shared-database-names.ts';
 import type { Call } from '../client/types/client-types.ts';
 import type { SharedDatabase } from '../client/types/sharing-types.ts';
@@ -17,7 +23,7 @@ import {
   signedOutError,
 } from './database/open-device-database.ts';
 import { databaseNameAfterSignIn } from './database/pending-databases.ts';
-import type { DeviceSharingManager } from './database/sharing.ts';
+import { DeviceSharingManager } from './database/sharing.ts';
 import { onWindowEvents } from './ports/browser.ts';
 import { SimpleEventEmitter } from './ports/change-emitter.ts';
 import type { Addresses, DatabaseOptions, Device, DeviceDatabase, DeviceOptions } from './ports/device-types.ts';
@@ -32,15 +38,6 @@ const userKey = 'user';
 /** Only a node can take the cookie away, so a sign-out without a network has to be finished later. */
 const pendingSignOutKey = 'leaving';
 const sessionMs = 3_000;
-/** Calls share one import, because separate ones may resolve in any order, and an earlier write would then replace a later one. */
-let loading: Promise<typeof import('./on-demand.ts')> | undefined;
-const lazyDeviceFunctions = async () => {
-  // The promise is not kept, so that an import that failed offline is tried again.
-  loading ??= import('./on-demand.ts').finally(() => {
-    loading = undefined;
-  });
-  return (await loading).lazyDeviceFunctions;
-};
 
 export class BrowserDevice extends SimpleEventEmitter implements Device {
   readonly key = randomHex();
@@ -65,23 +62,12 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
       tabs.post({ kind: 'written', space });
       this.#sharing?.onWritten(space);
     };
-    const sharing = async () => {
-      const { Sharing } = await lazyDeviceFunctions();
-      this.#sharing ??= new Sharing(this.#components, this, this.#open.signal);
+    const sharing = () => {
+      this.#sharing ??= new DeviceSharingManager(this.#components, this, this.#open.signal);
       return this.#sharing;
     };
     const opened = this.#opened;
-    this.#components = {
-      ...options,
-      storage,
-      nodes,
-      tabs,
-      opened,
-      onFault,
-      onWritten,
-      onDemand: lazyDeviceFunctions,
-      sharing,
-    };
+    this.#components = { ...options, storage, nodes, tabs, opened, onFault, onWritten, sharing };
     nodes.user = user ?? storage.notes.get(userKey);
     tabs.subscribe((message) => message.kind === 'session' && this.#switchUser(user ?? message.user));
     onWindowEvents(['online'], this.#open.signal, () => this.#endSession());
@@ -111,21 +97,21 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
     const name = newSharedDatabaseName(template, user, id);
     // The storage takes its writes in order, so this one comes before the first edit.
     flagDatabasePendingCreation({ ...this.#components, user }, name)
-      .then(async ({ rights }) => rights[name] === 'new' && (await sharing()).requestRefresh())
+      .then(({ rights }) => rights[name] === 'new' && sharing().requestRefresh())
       .catch(onFault);
     return name;
   }
 
   async join(code: string, call?: Call): Promise<string> {
-    return (await this.#components.sharing()).join(code, call);
+    return this.#components.sharing().join(code, call);
   }
 
   async *shared(template?: string, call?: Call): AsyncIterable<readonly SharedDatabase[]> {
-    yield* (await this.#components.sharing()).shared(template, call);
+    yield* this.#components.sharing().shared(template, call);
   }
 
   async deleteDatabase(name: string, call?: Call): Promise<void> {
-    await (await this.#components.sharing()).deleteDatabase(databaseNameAfterSignIn(this.user, name), call);
+    await this.#components.sharing().deleteDatabase(databaseNameAfterSignIn(this.user, name), call);
   }
 
   async signIn(given?: string, password?: string): Promise<void> {
@@ -172,17 +158,21 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
 
   async signUp(name: string, password: string): Promise<void> {
     this.#checkSignInArguments(name);
-    await (await this.#accounts()).signUp(name, password);
+    await createAccount(this.#accountTransport(), name, password);
+    await this.signIn(name, password);
   }
 
   async changePassword(name: string, password: string, newPassword: string): Promise<void> {
-    await (await this.#accounts()).changePassword(name, password, newPassword);
+    await changePassword(this.#accountTransport(), name, { password, newPassword });
+    if (name === this.user) await this.signIn(name, newPassword);
   }
 
   async deleteAccount(name?: string, password?: string): Promise<void> {
     const { user } = this;
     this.#checkSignInArguments(name);
-    await (await this.#accounts()).deleteAccount(user, name, password);
+    if (name === undefined) await this.#components.sharing().leaveAll();
+    else await deleteAccount(this.#accountTransport(), name, password!);
+    if ((name ?? user) === this.user) await this.signOut();
   }
 
   async request(path: string, init?: RequestInit): Promise<Response> {
@@ -198,20 +188,21 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
     for (const failure of failures) if (failuresOfLostSaves.has(failure)) throw failure;
   }
 
-  async #accounts() {
-    return (await lazyDeviceFunctions()).accounts(this, this.#components);
+  #accountTransport(): UserAccountHttpTransport {
+    const { credentials, nodes } = this.#components;
+    return {
+      credentials,
+      request: (path, authorization, body) =>
+        nodes.json(`/_users${path}`, { authorization, ...(body && { method: 'PUT', body }) }),
+    };
   }
 
   #keepOpen(database: OpenedDeviceDatabase<unknown>): void {
-    const { onFault, sharing } = this.#components;
     if (this.#opened.has(database)) return;
     this.#opened.add(database);
     // A closed device must not open the database again.
     database.subscribe(() => database.isClosed && !this.#open.signal.aborted && this.#opened.delete(database));
-    if (parseSharedDatabaseName(database.givenName))
-      sharing()
-        .then((loaded) => loaded.watch(database))
-        .catch(onFault);
+    if (parseSharedDatabaseName(database.givenName)) this.#components.sharing().watch(database);
   }
 
   #openedAs(name: string): OpenedDeviceDatabase<unknown> | undefined {

@@ -9,16 +9,11 @@ import type { ChangeSubscription } from '../../../core/sync/change-batches.ts';
 import { hasHttpStatus, isTransientError } from '../client-errors.ts';
 import type { ClientCallExecutor } from '../requests/client-call-executor.ts';
 import { type AuthHeaderAcrossRetries, getBearerAuthorization } from '../requests/tokens.ts';
-import { abortableSleep, awaitWithDeadline, onAbort } from '../requests/waiting.ts';
+import { abortableSleep, awaitWithDeadline, isInWorkerd, onAbort } from '../requests/waiting.ts';
 import { BatchInbox, type MergedBatches } from './batch-inbox.ts';
 import { type ChangeListener, ChangeNotificationStream } from './change-notification-stream.ts';
 import { ConnectionHandover } from './connection-handover.ts';
 import { CrossTabNotifier, type TopicNotificationSource } from './cross-tab-connection.ts';
-import { rowsAfterPage, touchingSelector } from './live-query-rows.ts';
-
-// Without this line esbuild cuts the first download into the files that this one uses and the rest. The halves compress 0.5 KB worse.
-// biome-ignore lint/performance/noBarrelFile: see above.
-export { connect } from '../client.ts';
 
 /** A quiet connection for notifications is renewed, because its node may be cut off from the others. */
 const quietMsMax = 60_000;
@@ -28,8 +23,6 @@ const stayMsMin = 10_000;
 const recheckMs = 1_000;
 /** A node refuses more. Beyond these, a connection asks only for names. */
 const subscriptionsMax = { count: 1_000, length: 100_000 };
-
-const queries = { rowsAfterPage, touchingSelector };
 
 interface Connection {
   readonly authorization: string;
@@ -51,8 +44,6 @@ export interface DatabaseChangeSubscription {
    * however many batches come, because only a read shows that the node is not cut off.
    */
   waitForBatches<Body>(since: string, pollMs: number): Promise<MergedBatches<Body> | undefined>;
-  /** These come with the watcher, so that a page downloads one file on demand. Without them a live query asks again after any change. */
-  readonly queries?: typeof queries;
   stop(): void;
 }
 
@@ -151,7 +142,6 @@ export class DatabaseChangeWatcher {
         if (batches?.session) calls.session.record(database, batches.session);
         return batches;
       },
-      queries,
       stop() {
         release();
         leave();
@@ -163,7 +153,8 @@ export class DatabaseChangeWatcher {
   }
 
   #join(authorization: string, topic: string, listener: ChangeListener): [Connection, () => void] {
-    const connections = this.#connections;
+    // In workerd a connection ends with the request that has opened it, so feeds share none.
+    const connections = isInWorkerd ? new Map<string, Connection>() : this.#connections;
     const connection = connections.get(authorization) ?? this.#open(authorization);
     const stop = connection.source.listen(topic, listener);
     connections.set(authorization, connection);

@@ -17,8 +17,7 @@ import { documentUrlPath } from '../requests/url-paths.ts';
 import { abortableSleep, jitteredBackoffMs } from '../requests/waiting.ts';
 import type { Call, Change, ChangesOptions, Written } from '../types/client-types.ts';
 import type { MergedBatches } from './batch-inbox.ts';
-import type { DatabaseChangeSubscription } from './database-change-watcher.ts';
-import type { WatchDatabase } from './on-demand-watcher.ts';
+import type { DatabaseChangeSubscription, DatabaseChangeWatcher } from './database-change-watcher.ts';
 
 const pageLengthMax = 262_144;
 const pageRowsMax = 500;
@@ -40,7 +39,7 @@ export interface ChangesPage<Body> extends PageEnd {
 
 export async function* followRemoteChanges<Body>(
   target: DatabaseNameAndCallExecutor,
-  watchDatabase: WatchDatabase,
+  watcher: DatabaseChangeWatcher,
   options: ChangesOptions,
 ): AsyncIterable<Change<Body>> {
   checkCallOptions(options, feedCallOptionNames);
@@ -50,8 +49,7 @@ export async function* followRemoteChanges<Body>(
   if (!(left >= 0)) throw invalidCallError('limit must be 0 or more.');
   const { database } = target;
   const watch =
-    live &&
-    (await watchDatabase({ database, format: 'changes', selector, include_docs: includeDocuments !== false }, signal));
+    live && watcher.watch({ database, format: 'changes', selector, include_docs: includeDocuments !== false }, signal);
   try {
     const checkpoint = options.checkpoint === undefined ? undefined : await openCheckpoint(target, options);
     const from = { ...options, since: checkpoint?.since ?? options.since };

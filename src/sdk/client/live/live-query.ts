@@ -9,8 +9,9 @@ import { type DatabaseNameAndCallExecutor, fetchQueryPage } from '../documents/d
 import { checkSelectorIsJson } from '../input/json-checks.ts';
 import { checkCallOptions } from '../input/options.ts';
 import type { Call, Query, Stored } from '../types/client-types.ts';
+import type { DatabaseChangeWatcher } from './database-change-watcher.ts';
 import { LiveFeedReader, retryOnNodeFailure } from './feeds.ts';
-import type { WatchDatabase } from './on-demand-watcher.ts';
+import { rowsAfterPage, touchingSelector } from './live-query-rows.ts';
 
 const liveDocumentsMax = 1_000;
 
@@ -26,7 +27,7 @@ export type CouchQuery = Query<object> & { readonly fields?: readonly string[]; 
 
 export async function* followRemoteQuery(
   target: DatabaseNameAndCallExecutor,
-  watchDatabase: WatchDatabase,
+  watcher: DatabaseChangeWatcher,
   query: CouchQuery,
   call: Call,
 ): AsyncIterable<readonly Stored[]> {
@@ -35,7 +36,7 @@ export async function* followRemoteQuery(
   const { calls, database } = target;
   const { fields, selector } = query;
   const limit = Math.min(query.limit ?? Infinity, liveDocumentsMax + 1);
-  const watch = await watchDatabase(
+  const watch = watcher.watch(
     { database, format: 'changes', selector, include_docs: !fields, other_ids: selector && true },
     call.signal,
   );
@@ -64,11 +65,9 @@ export async function* followRemoteQuery(
           yield rows.map(({ document }) => document);
         shown = rows;
         if (feed.since === undefined) break;
-        const page = await feed.next(watch.queries?.touchingSelector(query, rows));
-        if (watch.queries) {
-          const session = calls.session.positionOf(database);
-          rows = watch.queries.rowsAfterPage(rows, page, { query, start: live, session, limit, rowsOf });
-        } else if (page.rows.length > 0) break;
+        const page = await feed.next(touchingSelector(query, rows));
+        const session = calls.session.positionOf(database);
+        rows = rowsAfterPage(rows, page, { query, start: live, session, limit, rowsOf });
       }
       // CouchDB and nodes of 0.4.0 name no sequence. So it is taken first, and a change during the query causes another one.
       if (!live) await feed.moveToNow();

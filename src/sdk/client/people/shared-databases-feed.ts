@@ -1,8 +1,8 @@
 /** The client library's `shared()`: follows the list of the user's shared databases through `GET /_shared`. */
 
 import { checkCallOptions } from '../input/options.ts';
+import type { DatabaseChangeWatcher } from '../live/database-change-watcher.ts';
 import { retryOnNodeFailure } from '../live/feeds.ts';
-import type { WatchDatabase } from '../live/on-demand-watcher.ts';
 import type { ClientCallExecutor } from '../requests/client-call-executor.ts';
 import type { Call } from '../types/client-types.ts';
 import type { SharedDatabase } from '../types/sharing-types.ts';
@@ -18,14 +18,14 @@ export function createJsonRequester(calls: ClientCallExecutor): JsonRequester {
 
 export async function* followSharedDatabases(
   calls: ClientCallExecutor,
-  watchDatabase: WatchDatabase,
+  watcher: DatabaseChangeWatcher,
   template: string | undefined,
   call: Call,
 ): AsyncIterable<readonly SharedDatabase[]> {
   checkCallOptions(call);
   const { deadlineMs, signal } = call;
   let lastText: string | undefined;
-  const watch = await watchDatabase({ database: '_shared' }, signal);
+  const watch = watcher.watch({ database: '_shared' }, signal);
   try {
     for (;;) {
       const list = await retryOnNodeFailure(call, () =>

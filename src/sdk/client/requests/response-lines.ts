@@ -1,7 +1,4 @@
-/**
- * Reads the body of an answer as lines or as one text, for the client library and the browser device. It stands apart from
- * failover.ts, because esbuild makes a download of its own from all files that the client's on-demand code imports.
- */
+/** Reads the body of an answer as lines or as one text, for the client library and the browser device. */
 
 export async function* readResponseLines(chunks: AsyncIterable<Uint8Array>): AsyncIterable<string> {
   const decoder = new TextDecoder();

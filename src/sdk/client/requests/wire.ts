@@ -1,8 +1,4 @@
-/**
- * Base URLs, Basic authentication and the parsing of HTTP errors, for the client library and the browser device. They
- * stand apart from json-http-client.ts, because esbuild would put all imports of that file into the first chunk of a
- * device.
- */
+/** Base URLs, Basic authentication and the parsing of HTTP errors, for the client library and the browser device. */
 
 import { errorSubcodeFromReason } from '../../../core/errors/error-messages.ts';
 import type { ErrorSubcode } from '../../../core/errors/errors.ts';

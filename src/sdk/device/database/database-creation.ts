@@ -7,10 +7,16 @@
  */
 
 import { hasHttpStatus } from '../../client/client-errors.ts';
+import { catchHandlerForStatus } from '../../client/people/sharing-requests.ts';
 import { awaitWithDeadline } from '../../client/requests/waiting.ts';
+import type { DeviceReplicaOptions } from '../storage/device-replica.ts';
 import { transactOnSharedDatabaseList } from '../storage/shared-listing.ts';
 import type { DeviceHttpClient } from '../sync/device-http-client.ts';
-import { type DatabaseCreationOptions, isDatabaseNew, requestDatabaseCreation } from './pending-databases.ts';
+
+type DatabaseCreationOptions = DeviceReplicaOptions & {
+  readonly nodes: DeviceHttpClient;
+  readonly signal?: AbortSignal | undefined;
+};
 
 /** The latest attempt of a device for each database. A second request beside it would be refused, which browsers log. */
 const attempts = new WeakMap<DeviceHttpClient, Map<string, Promise<unknown>>>();
@@ -27,10 +33,18 @@ export async function createPendingDatabaseOnServer(options: DatabaseCreationOpt
   return true;
 }
 
+async function isDatabaseNew(options: DeviceReplicaOptions): Promise<boolean> {
+  return (await transactOnSharedDatabaseList(options)).rights[options.database] === 'new';
+}
+
 async function create(options: DatabaseCreationOptions): Promise<void> {
-  if (!(await requestDatabaseCreation(options))) return;
+  const { database, nodes, onFault, signal, user } = options;
+  if (!(await isDatabaseNew(options))) return;
+  // A database that exists already is the person's own, from another device or an earlier attempt.
+  await nodes.json(`/${database}`, { method: 'PUT', signal, user }).catch(catchHandlerForStatus(412));
+  await transactOnSharedDatabaseList(options, ({ rights }) => rights[database] === 'new' && { [database]: 'manage' });
   // The documents do not wait for a title that fails. The sync of the list sends it again.
-  await sendInitialDatabaseTitle(options).catch(options.onFault);
+  await sendInitialDatabaseTitle(options).catch(onFault);
 }
 
 /** Gives false while no node is able to take it. */

@@ -3,25 +3,30 @@
 import { parseRevision, type RevisionId } from '../../../core/document/graph/revision.ts';
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import { invalidCallError } from '../../client/client-errors.ts';
-import { checkCallOptions } from '../../client/input/options.ts';
+import { checkCallOptions, refuseMisplacedOptions } from '../../client/input/options.ts';
 import { abortableSleep } from '../../client/requests/waiting.ts';
 import type { Call } from '../../client/types/client-types.ts';
 import { findDescendantLeaf, findRevisionInDeviceEntry, hasUnsentRevisions } from '../core/document-entry.ts';
-import { discardUnsentRevisions } from '../core/push-offers.ts';
+import { discardUnsentRevisions, dismissRefusedEdit } from '../core/push-offers.ts';
+import { retryRefusedEdit } from '../core/retry-refused.ts';
 import { browserGlobals } from '../ports/browser.ts';
 import type { DeviceDatabase, SyncStatus } from '../ports/device-types.ts';
 import type { DeviceSyncContext } from '../sync/sync-link.ts';
+import { followDeviceConflicts } from './conflicts.ts';
 import { checkBodyInView, type DeviceDatabaseView } from './database-views.ts';
 import { createDeviceDocumentCalls, deviceDeadlineMsDefault } from './document-calls.ts';
 import { DocumentDraft } from './draft.ts';
+import { importPouchDbRevisions } from './foreign-revisions.ts';
 import {
   checkDeviceDocumentId,
+  checkRefusedEditArgument,
   documentNotFoundError,
   missingAttachmentError,
   validateAndSerializeDocument,
 } from './input-checks.ts';
-import type { OnDemandDatabaseCalls } from './on-demand-calls.ts';
-import { type OpenedDeviceDatabase, signedOutError } from './open-device-database.ts';
+import { type DeviceWriteRunner, type OpenedDeviceDatabase, signedOutError } from './open-device-database.ts';
+import type { DatabaseSharingCalls } from './sharing.ts';
+import { fetchWritePermission } from './write-permission.ts';
 
 /** `tercet/react` reads these. They are no part of the public type. */
 interface DatabaseFactsForHooks {
@@ -82,19 +87,27 @@ export function createDeviceDatabase<Body extends object>(
     return until(holds, { signal, deadlineMs: endMs - Date.now() });
   }
 
-  /** A call whose code comes on demand. A write belongs to the person who was signed in at the call. */
-  const lazyCall =
-    (name: string) =>
-    async (...given: unknown[]) => {
-      database.checkUsable();
-      const store = database.writer();
-      return (await database.onDemand()).call(database as never, store, name, given);
-    };
-  const lazyNames = 'adopt dismiss invite leave mayWrite move people retry setRight setTitle withdraw'.split(' ');
+  /** `put` and `save` await their schema even if there is none. This write waits as long, so that it does not overtake them. */
+  const storeInCallOrder: DeviceWriteRunner = (write) => {
+    const store = database.writer();
+    return Promise.resolve(write).then(store);
+  };
+
+  function sharingCalls(): DatabaseSharingCalls {
+    database.checkUsable();
+    return database.sharing().callsOf(database as OpenedDeviceDatabase<unknown>);
+  }
 
   return {
     ...createDeviceDocumentCalls(database, view),
-    ...(Object.fromEntries(lazyNames.map((name) => [name, lazyCall(name)])) as unknown as OnDemandDatabaseCalls<Body>),
+    invite: async (options) => sharingCalls().invite(options),
+    withdraw: async (id, call) => sharingCalls().withdraw(id, call),
+    people: async (call) => sharingCalls().people(call),
+    setRight: async (person, right, call) => sharingCalls().setRight(person, right, call),
+    setTitle: async (title, call) => sharingCalls().setTitle(title, call),
+    leave: async (call) => sharingCalls().leave(call),
+    move: async (id, target, call) => sharingCalls().move(id, target, call),
+
     get name() {
       return database.name;
     },
@@ -115,8 +128,17 @@ export function createDeviceDatabase<Body extends object>(
     },
     sent: (call) => until(() => status.unsent === 0, call),
     synced: (call) => until(() => status.state === 'synced', call),
-    async *liveConflicts(call = {}) {
-      yield* (await database.onDemand()).conflicts(database, call, view.selector);
+    liveConflicts: (call = {}) => followDeviceConflicts(database, call, view.selector),
+
+    async mayWrite(document) {
+      database.checkUsable();
+      return fetchWritePermission(database.link, document);
+    },
+
+    async adopt(revisions, options) {
+      database.checkUsable();
+      refuseMisplacedOptions(options, 'unsent');
+      await storeInCallOrder((replica) => importPouchDbRevisions(replica, revisions, options?.unsent ?? true));
     },
 
     draft(id) {
@@ -155,6 +177,22 @@ export function createDeviceDatabase<Body extends object>(
       );
       const side = findDescendantLeaf(entry, rev);
       return side ? database.documentOf(id, side) : seen;
+    },
+
+    async dismiss(refused) {
+      database.checkUsable();
+      const { id, rev } = checkRefusedEditArgument(refused);
+      await storeInCallOrder((replica) =>
+        replica.changeEntry(id, (entry) => ({ entry: dismissRefusedEdit(entry, rev) })),
+      );
+    },
+
+    async retry(refused) {
+      database.checkUsable();
+      const { id, rev } = checkRefusedEditArgument(refused);
+      await storeInCallOrder((replica) =>
+        replica.changeEntry(id, (entry, context) => ({ entry: retryRefusedEdit(entry, rev as RevisionId, context) })),
+      );
     },
 
     async unsentEdits() {

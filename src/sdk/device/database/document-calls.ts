@@ -11,6 +11,8 @@ import { deviceEntryLiveLeaves, findRevisionInDeviceEntry, presentRevisionOf } f
 import { parentRevisionsForEdit } from '../core/edits.ts';
 import { applyOwnEdit } from '../core/own-edits.ts';
 import { loadAttachmentContent } from '../sync/attachment-contents.ts';
+import { followDeviceChanges } from './changes.ts';
+import { followDeviceConflicts, resolvingWriteOf } from './conflicts.ts';
 import { checkBodyInView, type DeviceDatabaseView } from './database-views.ts';
 import {
   checkDeviceCallOptions,
@@ -20,6 +22,7 @@ import {
 } from './input-checks.ts';
 import type { DeviceWriteRunner, OpenedDeviceDatabase } from './open-device-database.ts';
 import { findDeviceDocuments, followDeviceQuery, listDeviceDocuments } from './queries.ts';
+import { createDeviceIndex } from './query-table.ts';
 import type { DatabaseSharingCalls } from './sharing.ts';
 import { type IncomingDocumentWrite, parseDocumentWrite, writeDeviceDocuments } from './writes.ts';
 
@@ -131,29 +134,23 @@ export function createDeviceDocumentCalls<Body extends object>(
     all: (options = {}) => listDeviceDocuments(database, options, selector),
     find: (query, call = {}) => findDeviceDocuments(database, query as Query<Body>, call, selector) as never,
     live: (query, call = {}) => followDeviceQuery(database, query as Query<Body>, call, selector) as never,
-    async *changes(options = {}) {
-      yield* (await database.onDemand()).changes(database, options as ChangesOptions, selector);
-    },
+    changes: (options = {}) => followDeviceChanges(database, options as ChangesOptions, selector),
     async createIndex(fields, options) {
       database.checkUsable();
       checkDeviceCallOptions(options);
-      // An index only saves time, so the program goes on if the code does not load or the fields make no index.
-      await database
-        .onDemand()
-        .then((code) => code.index(database, fields))
-        .catch(database.link.replica.options.onFault);
+      // An index only saves time, so the program goes on if the fields make no index.
+      await createDeviceIndex(database, fields).catch(database.link.replica.options.onFault);
     },
     transact: () => Promise.reject(unsupportedOnDeviceError('transact')),
     setAccess: () => Promise.reject(unsupportedOnDeviceError('setAccess')),
 
     async *conflicts(call = {}) {
-      for await (const conflicts of (await database.onDemand()).conflicts(database, call, selector))
-        return yield* conflicts;
+      for await (const conflicts of followDeviceConflicts(database, call, selector)) return yield* conflicts;
     },
 
     async settle(conflict, choice, options) {
       const store = database.writer();
-      return write(await (await database.onDemand()).settle(database, conflict, choice), options, store);
+      return write(await resolvingWriteOf(database, conflict, choice), options, store);
     },
 
     async attach(document, name, content, options = {}) {

@@ -16,25 +16,14 @@ import { StorageFullError } from '../ports/storage.ts';
 import { DeviceReplica, type DeviceReplicaOptions } from '../storage/device-replica.ts';
 import { clearDeviceReplica, transferAnonymousEdits } from '../storage/signed-in-user.ts';
 import type { DeviceHttpClient } from '../sync/device-http-client.ts';
-import type { DeviceSyncContext, LazyLoadedSyncFunctions } from '../sync/sync-link.ts';
+import type { DeviceSyncContext } from '../sync/sync-link.ts';
 import { notSignedInFailure, type SyncLoopStatus, startSyncLoop } from '../sync/sync-loop.ts';
 import type { BrowserTabCoordinator } from '../sync/tab-coordinator.ts';
-import type { createDeviceAccountCalls } from './account-calls.ts';
-import type { followDeviceChanges } from './changes.ts';
-import type { followDeviceConflicts, resolvingWriteOf } from './conflicts.ts';
-import type { createPendingDatabaseOnServer } from './database-creation.ts';
+import { createPendingDatabaseOnServer } from './database-creation.ts';
 import { type DeviceDatabaseView, optionTextOf } from './database-views.ts';
 import { replayJournaledDraftSaves } from './draft-save-journal.ts';
 import { validateAndSerializeDocument } from './input-checks.ts';
-import type { runOnDemandDatabaseCall } from './on-demand-calls.ts';
-import {
-  claimAnonymousDatabase,
-  databaseNameAfterSignIn,
-  isDatabaseNew,
-  requestDatabaseCreation,
-} from './pending-databases.ts';
-import type { DeviceQuerySearch, searchDeviceIdRange } from './query-search.ts';
-import type { createDeviceIndex } from './query-table.ts';
+import { claimAnonymousDatabase, databaseNameAfterSignIn } from './pending-databases.ts';
 import type { DeviceSharingManager } from './sharing.ts';
 
 /** The parts that all databases of a device share. */
@@ -45,22 +34,8 @@ export interface DeviceComponents
   readonly tabs: BrowserTabCoordinator;
   /** The open databases of this tab. */
   readonly opened: Set<OpenedDeviceDatabase<unknown>>;
-  readonly onDemand: () => Promise<LazyLoadedDeviceFunctions>;
-  readonly sharing: () => Promise<DeviceSharingManager>;
-}
-
-/** See on-demand.ts. The keys name the calls that need the code. They are short, because the first download has them. */
-export interface LazyLoadedDeviceFunctions extends LazyLoadedSyncFunctions {
-  readonly accounts: typeof createDeviceAccountCalls;
-  readonly call: typeof runOnDemandDatabaseCall;
-  readonly changes: typeof followDeviceChanges;
-  readonly conflicts: typeof followDeviceConflicts;
-  readonly create: typeof createPendingDatabaseOnServer;
-  readonly index: typeof createDeviceIndex;
-  readonly list: typeof searchDeviceIdRange;
-  readonly Search: typeof DeviceQuerySearch;
-  readonly settle: typeof resolvingWriteOf;
-  readonly Sharing: typeof DeviceSharingManager;
+  /** Sharing asks the nodes for the person's list of databases, so it starts with its first use. */
+  readonly sharing: () => DeviceSharingManager;
 }
 
 export type DeviceWriteRunner = <Result>(write: (replica: DeviceReplica) => Promise<Result>) => Promise<Result>;
@@ -80,7 +55,6 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   /** The version of each document that the program has got, for `save`. */
   readonly reads = new WeakMap<object, SyncedRevision>();
   readonly sideReads = new SideReads();
-  readonly onDemand: DeviceComponents['onDemand'];
   readonly sharing: DeviceComponents['sharing'];
   /** As the program gave it. */
   readonly givenName: string;
@@ -88,8 +62,6 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   name!: string;
   link!: DeviceSyncContext;
   isClosed = false;
-  /** The result of `onDemand`, for calls that do not wait for it. */
-  loadedCode: LazyLoadedDeviceFunctions | undefined;
   readonly #components: DeviceComponents;
   readonly #options: Pick<DatabaseOptions<Body>, (typeof replicaOptionNames)[number]> = {};
   /** The JSON of the selectors that this tab and others have asked for. An empty text stands for all documents. */
@@ -103,7 +75,6 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   constructor(components: DeviceComponents, name: string) {
     super();
     this.#components = components;
-    this.onDemand = async () => (this.loadedCode = await components.onDemand());
     this.sharing = components.sharing;
     this.givenName = name;
   }
@@ -138,16 +109,9 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
       replica,
       nodes,
       signal,
-      onDemand: this.onDemand,
       createIfNew:
         parseSharedDatabaseName(this.name) &&
-        (async () => {
-          const options = { ...replica.options, nodes, signal };
-          if (!(await isDatabaseNew(options))) return false;
-          // Without that code the edits are still sent, and the title follows with the list.
-          await this.onDemand().catch(onFault);
-          return (this.loadedCode?.create ?? requestDatabaseCreation)(options);
-        }),
+        (() => createPendingDatabaseOnServer({ ...replica.options, nodes, signal })),
       path: clientDatabaseUrlPath(this.name),
     };
     const catchUp = () => replica.catchUp().catch(onFault);
@@ -384,8 +348,6 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   }
 
   #setLoopStatus(loopStatus: SyncLoopStatus): void {
-    // A page without a service worker must have all calls when the network goes.
-    if (loopStatus.node && !this.#loopStatus.node) this.onDemand().catch(this.#components.onFault);
     this.#loopStatus = loopStatus;
     this.notify([]);
   }

@@ -1,22 +1,15 @@
-/** Creates a shared database at the nodes that a device made offline or before sign-in. Its sync and the list's sync call this. */
+/** Hands a shared database that a device made before sign-in to the person who signs in, for the open database and the sync of the list. */
 
-import { hasHttpStatus } from '../../client/client-errors.ts';
 import {
   anonymousDatabaseCreatorHash,
   parseSharedDatabaseName,
   sharedDatabaseCreatorHashOf,
 } from '../../client/people/shared-database-names.ts';
 import { hasUnsentOrRefusedEdits } from '../core/document-entry.ts';
-import { DeviceReplica, type DeviceReplicaOptions } from '../storage/device-replica.ts';
+import { DeviceReplica } from '../storage/device-replica.ts';
 import { flagDatabasePendingCreation, transactOnSharedDatabaseList } from '../storage/shared-listing.ts';
 import { transferAnonymousEdits } from '../storage/signed-in-user.ts';
-import type { DeviceHttpClient } from '../sync/device-http-client.ts';
 import { replayJournaledDraftSaves } from './draft-save-journal.ts';
-
-export type DatabaseCreationOptions = DeviceReplicaOptions & {
-  readonly nodes: DeviceHttpClient;
-  readonly signal?: AbortSignal | undefined;
-};
 
 /** The name under which the person has a database that was made while nobody was signed in. Other names stay. */
 export function databaseNameAfterSignIn(user: string | undefined, name: string): string {
@@ -38,19 +31,4 @@ export async function claimAnonymousDatabase(to: DeviceReplica): Promise<void> {
   await flagDatabasePendingCreation(to.options, database, initialTitles?.[name]);
   await transferAnonymousEdits({ from, to });
   await transactOnSharedDatabaseList(from.options, () => ({ [name]: undefined }));
-}
-
-/** Gives whether the database was new. One that exists already is the person's own, from another device or an earlier attempt. */
-export async function requestDatabaseCreation(options: DatabaseCreationOptions): Promise<boolean> {
-  const { database, nodes, signal, user } = options;
-  if (!(await isDatabaseNew(options))) return false;
-  await nodes.json(`/${database}`, { method: 'PUT', signal, user }).catch((error) => {
-    if (!hasHttpStatus(error, 412)) throw error;
-  });
-  await transactOnSharedDatabaseList(options, ({ rights }) => rights[database] === 'new' && { [database]: 'manage' });
-  return true;
-}
-
-export async function isDatabaseNew(options: DeviceReplicaOptions): Promise<boolean> {
-  return (await transactOnSharedDatabaseList(options)).rights[options.database] === 'new';
 }

@@ -6,30 +6,13 @@
 import { compareCodeUnits } from '../../../core/query/code-units.ts';
 import { checkCallOptions, listCallOptionNames, refuseMisplacedOptions } from '../../client/input/options.ts';
 import type { Call, Doc, Found, ListOptions, Query } from '../../client/types/client-types.ts';
-import type { DeviceReplicaPageIndex } from '../core/pages.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
 import type { OpenedDeviceDatabase } from './open-device-database.ts';
 import { mapInPageTimeSlices } from './page-time-slices.ts';
+import { DeviceQuerySearch, searchDeviceIdRange } from './query-search.ts';
 import type { DeviceQueryRow } from './query-table.ts';
 
-type Row = Pick<DeviceQueryRow, 'id' | 'version'>;
-
-interface Search {
-  rows(pages: DeviceReplicaPageIndex, ids: Iterable<string>): Promise<readonly Row[]> | readonly Row[];
-  keyOf(row: Row): readonly unknown[];
-}
-
 const pageSize = 200;
-
-/** All documents by id. A page can show them while the code of the searches is on its way, or out of reach. */
-const scanById: Search = {
-  rows: ({ entries }) =>
-    [...entries.values()]
-      .filter(({ sides }) => sides > 0)
-      .map(({ id, versions }) => ({ id, version: versions[0]! }))
-      .sort((a, b) => compareCodeUnits(a.id, b.id)),
-  keyOf: ({ id }) => [id],
-};
 
 export async function* listDeviceDocuments<Body>(
   database: OpenedDeviceDatabase<Body>,
@@ -39,11 +22,9 @@ export async function* listDeviceDocuments<Body>(
   checkCallOptions(options, listCallOptionNames);
   const { descending, endKey, inclusiveEnd = true, limit, skip, startKey } = options;
   const compare = (a: string, b: string) => (descending ? -1 : 1) * compareCodeUnits(a, b);
-  if (ofView) await database.onDemand();
   const { pages } = await database.loaded();
-  const code = loadedCodeOf(database, pages);
-  const rows = await (code?.list(database, options, ofView) ?? scanById).rows(pages, []);
-  const listed = (descending && !code ? rows.toReversed() : rows).filter(
+  const rows = await searchDeviceIdRange(database, options, ofView).rows(pages, []);
+  const listed = rows.filter(
     ({ id }) =>
       compare(id, startKey ?? id) >= 0 && (endKey === undefined || compare(id, endKey) < Number(inclusiveEnd)),
   );
@@ -92,7 +73,7 @@ export async function* followDeviceQuery<Body>(
   let previous: readonly Shown[] | undefined;
   let previousRows: unknown;
   let upgrade: unknown;
-  const show = (row: Row): Shown => {
+  const show = (row: DeviceQueryRow): Shown => {
     const { id, version } = row;
     if (byId.get(id)?.[0] !== version.rev) byId.set(id, [version.rev, documentOf(database, row), id]);
     return byId.get(id)!;
@@ -117,23 +98,15 @@ async function* matchingRows<Body>(
   limit: number | undefined,
   call: Call,
   ofView: object | undefined,
-): AsyncIterable<readonly [readonly Row[], Search]> {
+): AsyncIterable<readonly [readonly DeviceQueryRow[], DeviceQuerySearch<Body>]> {
   refuseMisplacedOptions(query, 'selector sort limit after');
-  if (ofView || query.selector !== undefined || query.sort || query.after) await database.onDemand();
-  let search = scanById;
+  let search: DeviceQuerySearch<Body> | undefined;
   for await (const [pages, ids] of watchChangedDocumentIds(database, call)) {
-    const code = search === scanById && loadedCodeOf(database, pages);
-    if (code) search = new code.Search(database, { ...query, limit: limit! }, ofView);
+    search ??= new DeviceQuerySearch(database, { ...query, limit: limit! }, ofView);
     yield [await search.rows(pages, ids), search];
   }
 }
 
-/** Asks for the code if a scan is slow, and does not wait for it. */
-function loadedCodeOf<Body>(database: OpenedDeviceDatabase<Body>, { entries }: DeviceReplicaPageIndex) {
-  if (!database.loadedCode && entries.size > 1_000) database.onDemand().catch(database.link.replica.options.onFault);
-  return database.loadedCode;
-}
-
-function documentOf<Body>(database: OpenedDeviceDatabase<Body>, { id, version }: Row): Doc<Body> {
+function documentOf<Body>(database: OpenedDeviceDatabase<Body>, { id, version }: DeviceQueryRow): Doc<Body> {
   return database.sideReads.noteWhole(database.documentOf(id, version));
 }

@@ -1,6 +1,6 @@
 /**
- * Stores the batches of changes that reach a browser replica on its waiting connection, or asks for a pull. The sync loop loads it
- * on demand, and pulls for each batch until then. core/batch-schedule.ts decides, and core/batch-changes.ts makes the write.
+ * Stores the batches of changes that reach a browser replica on its waiting connection, or asks for a pull. The sync loop
+ * calls it. core/batch-schedule.ts decides, and core/batch-changes.ts makes the write.
  */
 
 import type { ChangeBatch, StreamCursor } from '../../../core/sync/change-batches.ts';
@@ -30,12 +30,10 @@ export interface BatchReceiver {
 
 const clockJumpMsMax = 1_000;
 
-/** @param announced the latest cursor that has arrived before this code */
 export function createBatchReceiver(
   link: DeviceSyncContext,
   requestPull: () => void,
   onStored: () => void,
-  announced: StreamCursor | undefined,
 ): BatchReceiver {
   const { replica, signal } = link;
   const guard = new LaggingReplicaGuard(link, requestPull);
@@ -43,7 +41,6 @@ export function createBatchReceiver(
   let schedule = initialBatchSchedule;
   let storing = Promise.resolve();
   let originMs = 0;
-  if (announced) guard.announce(announced);
 
   function step(event: BatchScheduleEvent): void {
     const { start, ...next } = stepBatchSchedule(schedule, event);

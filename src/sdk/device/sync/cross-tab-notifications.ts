@@ -1,4 +1,4 @@
-/** Lets the tabs of a browser device share one connection for change notifications. `DeviceHttpClient` loads it. */
+/** Lets the tabs of a browser device share one connection for change notifications, for `DeviceHttpClient`. */
 
 import type { StreamCursor } from '../../../core/sync/change-batches.ts';
 import type { ChangeNotificationStream } from '../../client/live/change-notification-stream.ts';

@@ -18,6 +18,7 @@ import { onAbort } from '../../client/requests/waiting.ts';
 import { basicAuthorization, normalizeBaseUrl } from '../../client/requests/wire.ts';
 import type { Addresses, DeviceOptions } from '../ports/device-types.ts';
 import { ConcurrencyLimiter } from './concurrency-limiter.ts';
+import { crossTabStreamOf } from './cross-tab-notifications.ts';
 
 export interface DeviceRequestOptions {
   readonly method?: string;
@@ -124,18 +125,9 @@ export class DeviceHttpClient {
   #join(topic: string, listener: ChangeListener): () => void {
     if (this.#device === undefined) return this.#notifications.listen(topic, listener);
     const name = JSON.stringify(['changes', this.#device, this.user, this.url]);
-    const joining = import('./cross-tab-notifications.ts').then(
-      ({ crossTabStreamOf }) => {
-        // The connection may have reported a change before this tab joined it.
-        queueMicrotask(listener);
-        return crossTabStreamOf(this.#notifications, name).listen(topic, listener);
-      },
-      (error) => {
-        this.#options.onFault?.(error);
-        return this.#notifications.listen(topic, listener);
-      },
-    );
-    return () => void joining.then((leave) => leave());
+    // The connection may have reported a change before this tab joined it.
+    queueMicrotask(listener);
+    return crossTabStreamOf(this.#notifications, name).listen(topic, listener);
   }
 
   /** The present node first. */

@@ -3,6 +3,7 @@
 import type { SyncCheckpointLine, SyncedDocument, SyncResponseFirstLine } from '../../../core/sync/synced-document.ts';
 import { hasHttpStatus } from '../../client/client-errors.ts';
 import { readResponseLines } from '../../client/requests/response-lines.ts';
+import { databaseCreationBody } from '../../client/strategies/database-creation-body.ts';
 import { awaitsAnswerById } from '../core/document-entry.ts';
 import type { DeviceSyncMetadata } from '../core/pages.ts';
 import { fieldRulesFromPull, replicaChangeFromPull } from '../core/pulled-batch.ts';
@@ -73,9 +74,18 @@ export async function pullDocumentsIntoDevice(
     // A creation that broke off has left a closed database.
     if (hasHttpStatus(error, 403, 404) && (await link.createIfNew?.())) return true;
     if (!create || !hasHttpStatus(error, 404)) throw error;
-    await (await link.onDemand()).not_found(link, error);
+    await createMissingDatabase(link, error);
     return pullDocumentsIntoDevice({ ...link, create: undefined }, progress, onAnswer);
   }
+}
+
+async function createMissingDatabase(link: DeviceSyncContext, notFound: unknown): Promise<void> {
+  const { create = {}, nodes, path, replica, signal } = link;
+  await nodes.json(path, { method: 'PUT', body: databaseCreationBody(create) ?? {}, signal }).catch((cause) => {
+    // A person who is signed in and may not create databases learns that this one is missing.
+    if (!hasHttpStatus(cause, 412))
+      throw replica.options.user !== undefined && hasHttpStatus(cause, 401) ? notFound : cause;
+  });
 }
 
 async function store(

@@ -9,7 +9,7 @@ import {
 } from '../core/document-entry.ts';
 import type { DeviceReplicaChange, DeviceReplicaPageIndex } from '../core/pages.ts';
 import { replicaChangeFromPush } from '../core/pulled-batch.ts';
-import type { PushDeltaEncoder } from '../core/push-deltas.ts';
+import { PushDeltaEncoder } from '../core/push-deltas.ts';
 import {
   applyPushAcknowledgement,
   applyPushRefusal,
@@ -20,7 +20,9 @@ import {
 } from '../core/push-offers.ts';
 import { PushOutbox, unsentContentBytesOf, unsentEditsFingerprint } from '../core/push-outbox.ts';
 import { RecentlyAcknowledgedPushes } from '../core/push-receipts.ts';
+import { withdrawRefusedMerges } from '../core/refused-merges.ts';
 import { StorageFullError } from '../ports/storage.ts';
+import { recoverFromLostAttachments } from './lost-attachments.ts';
 import { buildPushRequestBody } from './push-body.ts';
 import { type DeviceSyncContext, unfrozenOfferKeyPrefix } from './sync-link.ts';
 
@@ -38,8 +40,7 @@ export class UnsentEditPusher {
   readonly receipts = new RecentlyAcknowledgedPushes();
   /** Answers for which the device has no space yet, each with the keys of its offers. */
   readonly unstored = new Map<Decide, readonly string[]>();
-  /** The sync loop loads it on demand. No edit waits for that. */
-  encoder: PushDeltaEncoder | undefined;
+  readonly #encoder = new PushDeltaEncoder();
   readonly #link: DeviceSyncContext;
   readonly #onEnd: (error?: unknown) => void;
   #instance: string | undefined;
@@ -128,7 +129,7 @@ export class UnsentEditPusher {
     const { outbox } = this;
     let failure: unknown;
     try {
-      const encoder = this.#link.nodes.deltasUrl === url ? this.encoder : undefined;
+      const encoder = this.#link.nodes.deltasUrl === url ? this.#encoder : undefined;
       await this.#applyResponse(url, offers, await send(this.#link, url, offers, encoder));
     } catch (error) {
       const isRefusal = error instanceof RequestError;
@@ -148,25 +149,24 @@ export class UnsentEditPusher {
 
   async #applyResponse(url: string, offers: readonly DocumentPushOffer[], rows: readonly Failed[]): Promise<void> {
     const { outbox, receipts } = this;
-    const { onDemand: lazyDeviceFunctions, replica } = this.#link;
+    const { replica } = this.#link;
     const failed = new Map(rows.map((row) => [row.id, row]));
     const anonymousRefusal = replica.options.user === undefined && rows.find(({ error }) => error === 'unauthorized');
     const steps = new Map<DocumentPushOffer, DeviceEntryChange>();
     for (const offer of offers) {
       const row = failed.get(offer.id);
       outbox.delays.delete(offer.id);
-      // Without this code the edit counts as refused, and the person decides.
-      const isLost = row?.error === 'missing_stub';
-      const hasMerge = row && offer.revisions.some(({ isMerge }) => isMerge);
-      const code = ((isLost || hasMerge) && (await lazyDeviceFunctions().catch(replica.options.onFault))) || undefined;
       if (!row) steps.set(offer, (entry) => applyPushAcknowledgement(entry, offer));
       else if (!permanentErrors.test(row.error)) outbox.failed([offer], row, false);
-      else if (code && isLost) steps.set(offer, await code.missing_stub(this.#link, url, offer, row));
+      else if (row.error === 'missing_stub')
+        steps.set(offer, await recoverFromLostAttachments(this.#link, url, offer, row));
       else if (!anonymousRefusal || row.error !== 'unauthorized')
-        steps.set(
-          offer,
-          (entry, context) => code?.forbidden(entry, offer, rows, context) ?? applyPushRefusal(entry, offer, row),
-        );
+        steps.set(offer, (entry, context) => {
+          const hasMerge = offer.revisions.some(({ isMerge }) => isMerge);
+          return (
+            (hasMerge && withdrawRefusedMerges(entry, offer, rows, context)) || applyPushRefusal(entry, offer, row)
+          );
+        });
     }
     const acknowledged = offers.filter(({ id }) => !failed.has(id));
     receipts.add(acknowledged, Date.now());

@@ -1,7 +1,5 @@
 /** Runs the pulls, pushes and retries that keep a browser replica in sync, for `OpenedDeviceDatabase` in one tab. */
 
-import type { StreamCursor } from '../../../core/sync/change-batches.ts';
-import type { SyncCheckpointLine } from '../../../core/sync/synced-document.ts';
 import { hasHttpStatus, NoAnswerError, RequestError } from '../../client/client-errors.ts';
 import type { ChangeListener } from '../../client/live/change-notification-stream.ts';
 import { onAbort } from '../../client/requests/waiting.ts';
@@ -17,7 +15,8 @@ import {
 import { onWindowEvents } from '../ports/browser.ts';
 import type { Delayed, SyncState } from '../ports/device-types.ts';
 import { StorageFullError } from '../ports/storage.ts';
-import type { BatchReceiver } from './batch-receiver.ts';
+import { createAttachmentPrefetcher } from './attachment-contents.ts';
+import { createBatchReceiver } from './batch-receiver.ts';
 import { type PullProgress, pullDocumentsIntoDevice } from './pulling.ts';
 import { UnsentEditPusher } from './pushing.ts';
 import type { DeviceSyncContext } from './sync-link.ts';
@@ -46,27 +45,19 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
   const { database, onFault } = replica.options;
   const pusher = new UnsentEditPusher(link, afterRequest);
   const { outbox, receipts } = pusher;
-  let fetchContents: (() => Promise<void>) | undefined;
   let fetching = Promise.resolve();
   let schedule = initialSyncSchedule;
   let isBehind = true;
   let node: string | undefined;
   let progress: PullProgress = { isResumed: true };
-  let batches: BatchReceiver | undefined;
-  /** The latest cursor on the waiting connection, for `batches` when it has loaded. */
-  let announced: StreamCursor | undefined;
-  /** The last line of a complete pull, until the next pull begins. */
-  let pulled: SyncCheckpointLine | undefined;
   let timer: ReturnType<typeof setTimeout> | undefined;
   let retrying: typeof timer;
   let listening: { readonly url: string | undefined; stop(): void } | undefined;
   const wake = () => step({ kind: 'wake' });
   const requestPull = () => step({ kind: 'due', work: 'pull' });
-  const onChange: ChangeListener = (news) => {
-    if (news && batches) return batches.take(news);
-    announced = news ?? announced;
-    requestPull();
-  };
+  const batches = createBatchReceiver(link, requestPull, requestPrefetch);
+  const prefetch = link.attachments && createAttachmentPrefetcher(link, requestPrefetch);
+  const onChange: ChangeListener = (news) => (news ? batches.take(news) : requestPull());
   const requestPush = () =>
     (replica.pending().some(hasUnsentRevisions) || receipts.resend(pusher.receiver)) &&
     step({ kind: 'due', work: 'push' });
@@ -127,8 +118,7 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
       if (outbox.delays.size > 0) retrying = setTimeout(requestPush, Math.max(restMs, retryMsMin));
       return undefined;
     }
-    pulled = undefined;
-    await batches?.pause();
+    await batches.pause();
     progress = { isResumed: progress.isResumed, batches };
     const onAnswer = () => detectNodeChange() && reportStatus();
     isBehind = await nodes.pulls.run(
@@ -137,31 +127,15 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
     );
     requestPush();
     if (isBehind) return void requestPull();
-    const { lag } = progress;
-    pulled = progress.last;
+    const { lag, last } = progress;
     progress = { isResumed: false };
     requestPrefetch();
-    resumeBatches().catch(onFault);
+    if (last) batches.resume(last);
     return lag ? { state: 'syncing', reason: lag, status: 503, error: 'service_unavailable' } : undefined;
   }
 
-  /** The device syncs without batches and deltas while their code fails to load. Each pull tries again. */
-  async function resumeBatches(): Promise<void> {
-    const code = !batches && (await link.onDemand());
-    if (code && !signal.aborted) {
-      batches ??= code.batches(link, requestPull, requestPrefetch, announced);
-      pusher.encoder ??= new code.PushDeltaEncoder();
-    }
-    if (pulled) batches?.resume(pulled);
-  }
-
   function requestPrefetch(): void {
-    if (link.attachments) fetching = fetching.then(prefetch).catch(onFault);
-  }
-
-  async function prefetch(): Promise<void> {
-    fetchContents ??= (await link.onDemand()).prefetcher(link, requestPrefetch);
-    await fetchContents();
+    if (prefetch) fetching = fetching.then(prefetch).catch(onFault);
   }
 
   /** Only a pull tells whether a request has failed because no node answers. */
