@@ -82,7 +82,7 @@ export class LightDevice {
           resolve();
           yield* read(response);
         },
-        mayRetry(error) {
+        shouldReconnect(error) {
           reject(error);
           onError(error);
           return false;

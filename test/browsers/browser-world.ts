@@ -75,7 +75,7 @@ export class BrowserWorld extends DeviceWorld {
         }
         return relayNews(url, await line(url, init), checkLine);
       });
-      const script = pageBundle(program, { minify: true, external: ['*/text-rule.ts'] });
+      const script = pageBundle(program, { minify: true });
       this.#html = `<meta charset="utf-8"><textarea></textarea><script>${script}</script>`;
     });
     afterEach(() => {

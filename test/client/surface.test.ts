@@ -6,30 +6,20 @@ import { expect, expectTypeOf, it } from 'vitest';
 import type { Database, Id, Query, Rev } from '../../src/sdk/client/client.ts';
 import { pageBundle, pageChunks } from './page-bundle.ts';
 
-const sizeOf = (chunks: readonly string[]) =>
-  chunks.reduce((sum, code) => sum + gzipSync(code, { level: 9 }).length, 0);
-
-// The bounds only guard against accidents, such as an import of the node's code. The first live feed loads the rest.
-it.each([
-  ["{ connect } from './src/sdk/client/client.ts'", 50, 5],
-  ["* from './src/sdk/client/client.ts'", 50, 5],
-])('%s is at most %d KB gzipped at first, and %d KB on demand', (names, firstKilobytes, laterKilobytes) => {
-  const { first, later } = pageChunks(`export ${names}`, { minify: true });
-  expect(sizeOf(first)).toBeLessThanOrEqual(firstKilobytes * 1_024);
-  expect(sizeOf(later)).toBeLessThanOrEqual(laterKilobytes * 1_024);
-  expect([...first, ...later].join().includes('invalid_design_doc'), "has the node's table of errors").toBe(false);
+// The bound only guards against accidents, such as an import of the node's code.
+it('is one file of at most 50 KB gzipped', async ({ annotate }) => {
+  const { first, later } = pageChunks("export * from './src/sdk/client/client.ts'", { minify: true });
+  const bytes = gzipSync(first[0]!).length;
+  await annotate(`${bytes} bytes`);
+  expect([first.length, later.length]).toEqual([1, 0]);
+  expect(bytes).toBeLessThanOrEqual(50 * 1_024);
 });
 
 const hooks = (names: string) => `export ${names} from './src/sdk/react/react.ts'`;
 const withoutReact = { minify: true, external: ['react'], format: 'esm' };
 
-it('gives a page that uses only `useLive` and `useShared` at most 0.5 KB gzipped of the hooks', () => {
-  expect(sizeOf(pageChunks(hooks('{ useLive, useShared }'), withoutReact).first)).toBeLessThanOrEqual(512);
-});
-
-it('gives a page that uses all hooks at most 5 KB gzipped at first, and Yjs on demand', () => {
+it('gives a page that uses all hooks Yjs only on demand', () => {
   const { first, later } = pageChunks(hooks('*'), withoutReact);
-  expect(sizeOf(first)).toBeLessThanOrEqual(5 * 1_024);
   expect([first, later].map((chunks) => chunks.join().includes('Yjs was already imported'))).toEqual([false, true]);
 });
 

@@ -1,4 +1,4 @@
-/** A page loads the entry of an app at first, and the chunks that the entry imports. Each is a download of its own. */
+/** Guards against accidents, such as an import of Yjs or of the node's code. A page first loads its entry, and the chunks that the entry imports. */
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -28,7 +28,7 @@ const bundlers: Readonly<Record<string, (program: string, outdir: string) => unk
 };
 
 it.for(Object.keys(bundlers))(
-  'a page that %s has built loads at most 100 KB gzipped of the device at first',
+  'a page that %s has built loads at most 100 KB gzipped of the device at first, and no Yjs',
   async (name, { annotate, onTestFinished }) => {
     const directory = mkdtempSync(join(tmpdir(), 'tercet-size-'));
     onTestFinished(() => rmSync(directory, { recursive: true }));
@@ -37,14 +37,17 @@ it.for(Object.keys(bundlers))(
     writeFileSync(program, `import { openDevice } from ${device}; globalThis.tercet = openDevice('/');`);
     await bundlers[name]!(program, site);
     const first = new Set(['app.js']);
-    let bytes = 0;
-    for (const file of first) {
-      const code = readFileSync(join(site, file), 'utf8');
-      bytes += gzipSync(code).length;
-      for (const [, path] of code.matchAll(/\b(?:from|import) ?["']([^"']+\.js)["']/g)) first.add(basename(path!));
-    }
-    await annotate(`${bytes} bytes in ${first.size} files`);
-    expect(readdirSync(site).length, 'Yjs and queries come on demand').toBeGreaterThan(first.size + 2);
+    const codeOf = (file: string) => readFileSync(join(site, file), 'utf8');
+    const sizeOf = (files: readonly string[]) => files.reduce((sum, file) => sum + gzipSync(codeOf(file)).length, 0);
+    const hasYjs = (file: string) => codeOf(file).includes('Yjs was already imported');
+    for (const file of first)
+      for (const [, path] of codeOf(file).matchAll(/\b(?:from|import) ?["']([^"']+\.js)["']/g))
+        first.add(basename(path!));
+    const later = readdirSync(site).filter((file) => !first.has(file));
+    const bytes = sizeOf([...first]);
+    await annotate(`${bytes} bytes in ${first.size} files at first, and ${sizeOf(later)} bytes on demand`);
+    expect([...first].filter(hasYjs)).toEqual([]);
+    expect(later.map(hasYjs), 'only Yjs comes on demand').toEqual([true]);
     expect(bytes).toBeLessThanOrEqual(100 * 1_024);
   },
 );

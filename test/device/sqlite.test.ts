@@ -224,5 +224,5 @@ it('decides no write on old data when two devices share a file', async () => {
 
 it('is no part of a page that does not use it', () => {
   const program = "import { openDevice } from './src/sdk/device/device.ts'; openDevice('/');";
-  expect(pageBundle(program, { minify: true, external: ['*/text-rule.ts'] })).not.toMatch(/tercet_pages|PRAGMA/);
+  expect(pageBundle(program, { minify: true })).not.toMatch(/tercet_pages|PRAGMA/);
 });

@@ -86,7 +86,7 @@ const table = {
 } as const satisfies Record<string, Partial<ErrorShape>>;
 
 export type ErrorCode = keyof typeof table;
-export const errorCodes = /* @__PURE__ */ Object.keys(table) as readonly ErrorCode[];
+export const errorCodes = Object.keys(table) as readonly ErrorCode[];
 
 export function isErrorCode(text: string): text is ErrorCode {
   return Object.hasOwn(table, text);
@@ -129,17 +129,17 @@ export interface TercetErrorDetails {
 
 /** An operating error on its way to a client: one row of the table, with a reason of its own if it has a better one. */
 export class TercetError extends Error {
-  declare readonly code: ErrorCode;
-  declare readonly status: number;
-  declare readonly error: string;
-  declare readonly reason: string;
-  declare readonly writeOutcome: FailedWriteOutcome;
+  readonly code: ErrorCode;
+  readonly status: number;
+  readonly error: string;
+  readonly reason: string;
+  readonly writeOutcome: FailedWriteOutcome;
   /** After this time another attempt may help. It becomes the response's `Retry-After`. */
-  declare readonly retryAfterSeconds: number | undefined;
+  readonly retryAfterSeconds: number | undefined;
   /** The limit that refused the request. The metrics count refusals by it. */
-  declare readonly limit: string | undefined;
-  declare readonly subcode: ErrorSubcode | undefined;
-  declare readonly coversEarlierAttempts?: boolean | undefined;
+  readonly limit: string | undefined;
+  readonly subcode: ErrorSubcode | undefined;
+  readonly coversEarlierAttempts?: boolean | undefined;
 
   constructor(code: ErrorCode, row: ErrorShape, reason?: string, details: TercetErrorDetails = {}) {
     super(`${row.error}: ${reason ?? row.reason}`);
@@ -165,12 +165,11 @@ export function databaseNotFoundError(): TercetError {
   return failure('not_found', 'Database does not exist.', { subcode: 'no_database' });
 }
 
-/** The same as `failure(code, …)`, for code that pages load: their bundles then do without the table. */
 export function badRequestError(
   reason: string,
   code: 'bad_request' | 'bad_arg' | 'invalid_operator' | 'invalid_selector' = 'bad_request',
 ): TercetError {
-  return new TercetError(code, { status: 400, error: code, reason });
+  return failure(code, reason);
 }
 
 /**

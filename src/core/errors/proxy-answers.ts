@@ -1,8 +1,6 @@
 /**
  * Tells a node's refusal from the answer of a server in between, and words the latter. The client, the device, the commands, the
  * console and the replicator share the rule: Tercet and CouchDB refuse in JSON with a `reason`, and answer no call of their API with a page.
- *
- * The sentences are short, because every page downloads them. They cannot come on demand through a proxy that fails.
  */
 
 type AnswerHead = Pick<Response, 'headers' | 'status'>;

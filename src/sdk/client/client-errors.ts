@@ -20,12 +20,12 @@ export abstract class TercetError extends Error {
 
 /** A refusal, with CouchDB's status, `error` and `reason`. */
 export class RequestError extends TercetError {
-  declare readonly status: number;
-  declare readonly error: string;
-  declare readonly reason: string;
-  declare readonly writeOutcome: FailedWriteOutcome;
+  readonly status: number;
+  readonly error: string;
+  readonly reason: string;
+  readonly writeOutcome: FailedWriteOutcome;
   /** Tells some refusals with the same `error` apart. Decide by it, because the words of `reason` may change. */
-  declare readonly subcode: ErrorSubcode | undefined;
+  readonly subcode: ErrorSubcode | undefined;
 
   constructor(status: number, error: string, reason: string, writeOutcome: FailedWriteOutcome, subcode?: ErrorSubcode) {
     super(`${status} ${error}: ${reason}`);
@@ -45,7 +45,7 @@ export class ConflictError extends RequestError {
 
 /** The schema of the database refuses a document, or JSON cannot hold one of its values. The document was not sent. */
 export class SchemaError extends RequestError {
-  declare readonly issues: readonly SchemaIssue[];
+  readonly issues: readonly SchemaIssue[];
 
   constructor(issues: readonly SchemaIssue[]) {
     const sentences = Array.from(issues, ({ message, path = [] }) => {
@@ -60,7 +60,7 @@ export class SchemaError extends RequestError {
 /** The deadline passed, or no address answered. It is a TypeError with the last failure as `cause`, as a failed `fetch` is. */
 export class NoAnswerError extends TypeError implements TercetError {
   /** `unknown` once a write may have reached a node. */
-  declare readonly writeOutcome: FailedWriteOutcome;
+  readonly writeOutcome: FailedWriteOutcome;
 
   constructor(failure: unknown, writeOutcome: FailedWriteOutcome) {
     const cause = (failure as Error | undefined)?.cause ?? failure;

@@ -240,12 +240,12 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
 
   /** A draft that cannot be saved is in the journal, if that has room. The result has the failures. */
   #flush(): Promise<Error[]> {
-    const flushes = [...this.#opened].flatMap(({ flushes }) => [...flushes]);
+    const flushes = [...this.#opened].flatMap((database) => database.flush());
     const report = (error: Error) => {
       this.#components.onFault(error);
       return error;
     };
-    return Promise.all(flushes.map((flush) => flush().catch(report))) as Promise<Error[]>;
+    return Promise.all(flushes.map((flushing) => flushing.catch(report))) as Promise<Error[]>;
   }
 
   #endSession(): void {

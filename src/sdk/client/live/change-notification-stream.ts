@@ -23,7 +23,7 @@ interface NotificationTransport {
     read: (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<NewsLine>,
   ): AsyncIterable<NewsLine>;
   /** Called for each failure. Says whether to connect again. */
-  mayRetry(error: unknown): boolean;
+  shouldReconnect(error: unknown): boolean;
 }
 
 /** Without a batch, the database may have changed in any way. In the format `sync`, a cursor may then say where the node is. */
@@ -88,7 +88,7 @@ export class ChangeNotificationStream {
         }
       } catch (error) {
         if (signal.aborted) return;
-        const goesOn = this.#transport.mayRetry(error);
+        const goesOn = this.#transport.shouldReconnect(error);
         this.isSupported &&= goesOn;
         // A failure that concerns the listeners too, such as a wrong password, reaches them through their own requests.
         for (const topic of this.#listeners.keys()) this.#notify(topic);

@@ -183,7 +183,7 @@ export class DatabaseChangeWatcher {
         );
       },
       // The failure wakes the feeds, which renew their token and move to its connection.
-      mayRetry: (error) => isTransientError(error) || (authorization !== '' && hasHttpStatus(error, 401)),
+      shouldReconnect: (error) => isTransientError(error) || (authorization !== '' && hasHttpStatus(error, 401)),
     });
     const alone: TopicNotificationSource = {
       listen(topic, notify) {

@@ -11,17 +11,17 @@ export class QuorumError extends TercetError {
    * - `failed`: no replica has the write.
    * - `unreached`: fewer than R replicas answered the read, or a repair that it waited for failed.
    */
-  declare readonly outcome: 'partial' | 'unknown' | 'failed' | 'unreached';
+  readonly outcome: 'partial' | 'unknown' | 'failed' | 'unreached';
   /** The names of the replicas that count. */
-  declare readonly reached: readonly string[];
+  readonly reached: readonly string[];
   /** W for a write, R for a read. */
-  declare readonly needed: number;
+  readonly needed: number;
   /** The revision of a partial write. */
-  declare readonly rev: string | undefined;
+  readonly rev: string | undefined;
   /** The errors of the other replicas, by name. */
-  declare readonly errors: ReadonlyMap<string, unknown>;
+  readonly errors: ReadonlyMap<string, unknown>;
   /** The same as in {@link RequestError}: after `unknown`, read before writing again. */
-  declare readonly writeOutcome: 'did_not_happen' | 'unknown';
+  readonly writeOutcome: 'did_not_happen' | 'unknown';
 
   constructor(facts: Pick<QuorumError, 'outcome' | 'reached' | 'needed' | 'rev' | 'errors'>) {
     const { errors, needed, outcome, reached, rev } = facts;

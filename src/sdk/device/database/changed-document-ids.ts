@@ -12,7 +12,7 @@ export async function* watchChangedDocumentIds<Body>(
   call: Call,
 ): AsyncIterable<readonly [DeviceReplicaPageIndex, Iterable<string>]> {
   checkCallOptions(call);
-  database.checkUsable();
+  database.checkNotDisposed();
   const { signal } = call;
   let changed: Set<string> | undefined;
   let wake = () => {};

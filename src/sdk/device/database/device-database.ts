@@ -52,7 +52,7 @@ export function createDeviceDatabase<Body extends object>(
     browserGlobals.navigator?.storage?.persist?.().catch(database.link.replica.options.onFault);
   });
 
-  const flush = () => Promise.all([...database.flushes].map((flush) => flush()));
+  const flush = () => Promise.all(database.flush());
 
   /** The replica, with the saves of open drafts and the writes of other tabs. */
   async function upToDate() {
@@ -94,7 +94,7 @@ export function createDeviceDatabase<Body extends object>(
   };
 
   function sharingCalls(): DatabaseSharingCalls {
-    database.checkUsable();
+    database.checkNotDisposed();
     return database.sharing().callsOf(database as OpenedDeviceDatabase<unknown>);
   }
 
@@ -131,12 +131,12 @@ export function createDeviceDatabase<Body extends object>(
     liveConflicts: (call = {}) => followDeviceConflicts(database, call, view.selector),
 
     async mayWrite(document) {
-      database.checkUsable();
+      database.checkNotDisposed();
       return fetchWritePermission(database.link, document);
     },
 
     async adopt(revisions, options) {
-      database.checkUsable();
+      database.checkNotDisposed();
       refuseMisplacedOptions(options, 'unsent');
       await storeInCallOrder((replica) => importPouchDbRevisions(replica, revisions, options?.unsent ?? true));
     },
@@ -180,7 +180,7 @@ export function createDeviceDatabase<Body extends object>(
     },
 
     async dismiss(refused) {
-      database.checkUsable();
+      database.checkNotDisposed();
       const { id, rev } = checkRefusedEditArgument(refused);
       await storeInCallOrder((replica) =>
         replica.changeEntry(id, (entry) => ({ entry: dismissRefusedEdit(entry, rev) })),
@@ -188,7 +188,7 @@ export function createDeviceDatabase<Body extends object>(
     },
 
     async retry(refused) {
-      database.checkUsable();
+      database.checkNotDisposed();
       const { id, rev } = checkRefusedEditArgument(refused);
       await storeInCallOrder((replica) =>
         replica.changeEntry(id, (entry, context) => ({ entry: retryRefusedEdit(entry, rev as RevisionId, context) })),
@@ -201,7 +201,12 @@ export function createDeviceDatabase<Body extends object>(
         .filter(hasUnsentRevisions)
         .map((entry) => {
           const { deleted, revision: rev } = parseRevisionHistory(entry.history).leaves[0]!;
-          return database.editOf(entry.id, { rev, body: '{}', ...findRevisionInDeviceEntry(entry, rev), deleted });
+          return database.documentOrTombstoneOf(entry.id, {
+            rev,
+            body: '{}',
+            ...findRevisionInDeviceEntry(entry, rev),
+            deleted,
+          });
         });
     },
 

@@ -136,7 +136,7 @@ export function createDeviceDocumentCalls<Body extends object>(
     live: (query, call = {}) => followDeviceQuery(database, query as Query<Body>, call, selector) as never,
     changes: (options = {}) => followDeviceChanges(database, options as ChangesOptions, selector),
     async createIndex(fields, options) {
-      database.checkUsable();
+      database.checkNotDisposed();
       checkDeviceCallOptions(options);
       // An index only saves time, so the program goes on if the fields make no index.
       await createDeviceIndex(database, fields).catch(database.link.replica.options.onFault);

@@ -49,7 +49,7 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
 
   constructor(database: OpenedDeviceDatabase<Body>, id: Id, view: DeviceDatabaseView) {
     super();
-    database.checkUsable();
+    database.checkNotDisposed();
     this.#database = database;
     this.#view = view;
     this.#id = id;
@@ -71,7 +71,7 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
   }
 
   change(fields: Partial<Body>): void {
-    this.#database.checkUsable();
+    this.#database.checkNotDisposed();
     validateAndSerializeDocument(fields);
     if (this.value === undefined) this.#resume();
     this.value = { ...this.value, ...fields, _id: this.#id } as this['value'];

@@ -36,7 +36,7 @@ export async function moveDocumentToDatabase({ from, id, opened, target }: Move,
   await calls.synced(call);
   // The original goes only when a node has taken the copy, so no failure loses both.
   for (let copied: RevisionId | undefined; ; ) {
-    await Promise.all([...from.flushes].map((flush) => flush()));
+    await Promise.all(from.flush());
     const [original, ...others] = deviceEntryLiveLeaves(source.pages.entry(id));
     if (!original) throw documentNotFoundError(id);
     if (others.length > 0) throw updateConflictError(`Resolve the conflict of "${id}" first.`);
@@ -66,7 +66,7 @@ export async function moveDocumentToDatabase({ from, id, opened, target }: Move,
     // A sign-out or a removal may have emptied the target meanwhile.
     if (to.link.replica !== replica || replica.pages.entry(id).sides === 0)
       throw updateConflictError(`The target has lost the copy of "${id}".`);
-    await Promise.all([...from.flushes].map((flush) => flush()));
+    await Promise.all(from.flush());
     const deletion = { id, base: original.rev, body: '{}', deleted: true, attachments: [] };
     // It fails if the original has changed meanwhile, and the next round copies that change.
     if ('rev' in (await storeDeletion(() => writeDeviceDocuments(source, [deletion])))[0]!) return;

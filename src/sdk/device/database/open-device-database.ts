@@ -152,25 +152,30 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     this.close();
   }
 
+  /** Calls each of {@link flushes}. */
+  flush(): Promise<unknown>[] {
+    return [...this.flushes].map((flush) => flush());
+  }
+
   /** @throws RequestError 400 `closed` */
-  checkUsable(): void {
+  checkNotDisposed(): void {
     if (this.#isDisposed) throw invalidCallError('The database is closed.', 'closed');
   }
 
   async forget(): Promise<void> {
-    this.checkUsable();
+    this.checkNotDisposed();
     const { replica } = this.link;
     const { notes } = this.#components.storage;
     this.dispose();
     // A later write would bring its document back. Loading writes too, when it takes up edits.
-    await Promise.allSettled([this.#loading, ...[...this.flushes].map((flush) => flush())]);
+    await Promise.allSettled([this.#loading, ...this.flush()]);
     await clearDeviceReplica(replica, () => false);
     for (const key of [...notes.keys()]) if (key.includes(replica.space)) notes.set(key, undefined);
   }
 
   /** The present replica, once it is in memory. After a failure the next call tries again. */
   async loaded(): Promise<DeviceReplica> {
-    this.checkUsable();
+    this.checkNotDisposed();
     const { link } = this;
     this.#loading ??= this.#load(link).catch((error) => {
       this.#loading = undefined;
@@ -220,7 +225,10 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   }
 
   /** As {@link documentOf}, for an edit that may be a deletion. */
-  editOf(id: string, version: SyncedRevision & { readonly deleted: boolean }): Refused<Body>['document'] {
+  documentOrTombstoneOf(
+    id: string,
+    version: SyncedRevision & { readonly deleted: boolean },
+  ): Refused<Body>['document'] {
     return { ...this.documentOf(id, version), ...(version.deleted && { _deleted: true }) };
   }
 
@@ -261,7 +269,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
           const publicRefused = this.#refused.get(version) ?? {
             id,
             rev,
-            document: this.editOf(id, version),
+            document: this.documentOrTombstoneOf(id, version),
             error,
             reason,
           };
@@ -300,7 +308,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     // The nodes get such a database only at a sign-in, and under another name.
     if (parseSharedDatabaseName(this.name)?.creator === anonymousDatabaseCreatorHash)
       return this.#setLoopStatus(notSignedInFailure);
-    const syncing = tabs.elect({
+    const syncing = tabs.runInOneTab({
       space: replica.space,
       signal: link.signal,
       selectors: this.#selectors,

@@ -88,7 +88,7 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
       this.requestRefresh();
     };
     tabs
-      .elect({ space: sharedDatabaseListStorageKey(this.user), signal, isAble: () => true, onStatus() {}, work })
+      .runInOneTab({ space: sharedDatabaseListStorageKey(this.user), signal, isAble: () => true, onStatus() {}, work })
       .catch(onFault);
     void this.#follow();
   }
@@ -182,7 +182,7 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
   async clearDatabase(name: string, kept: Kept): Promise<boolean> {
     const replica = this.#replicaOf(name);
     // A draft that cannot be saved is in the journal.
-    await Promise.allSettled([...(this.#opened(name)?.flushes ?? [])].map((flush) => flush()));
+    await Promise.allSettled(this.#opened(name)?.flush() ?? []);
     await replayJournaledDraftSaves(replica);
     let hasCleared = false;
     await replica.change(({ entries, facts }) => {

@@ -78,7 +78,7 @@ export class DeviceHttpClient {
         yield* read(chunks);
       });
     },
-    mayRetry: (error) => {
+    shouldReconnect: (error) => {
       this.#options.onFault?.(error);
       return true;
     },

@@ -58,7 +58,7 @@ export class BrowserTabCoordinator extends SimpleEventEmitter<Message> {
     this.#channel = undefined;
   }
 
-  async elect(task: SingleTabTask): Promise<void> {
+  async runInOneTab(task: SingleTabTask): Promise<void> {
     if (!this.#channel) return task.work(task.signal, task.onStatus);
     const locks = browserGlobals.navigator?.locks;
     let away: Promise<void> | undefined;
