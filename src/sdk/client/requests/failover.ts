@@ -106,32 +106,64 @@ export async function* requestWithFailover<Node, Item>(
     } catch (error) {
       attempt.abort();
       signal?.throwIfAborted();
-      if (!isBroken && !(error instanceof RequestError || error instanceof SyntaxError)) throw error;
+      const culprit = culpritOf(error, isBroken);
+      if (culprit === 'reader') throw error;
       request.mayHaveArrived ||= request.write !== undefined && !isDefinitelyNotWritten(error);
-      // Silence does not replace an earlier failure, which says more.
-      if (!(error instanceof NoAnswerError)) failure = error;
-      // An attachment may be a page too, so only a failed read shows that a hotspot or a site's server has answered.
-      if (error instanceof SyntaxError && response && isHtmlPage(response))
-        failure = new TypeError(describeProxyAnswer(response));
-      if (!isPermanentRequestError(error) || isNodeFailure(error) || isNotFoundFromProxy(error)) {
+      failure = failureToReport({ earlier: failure, latest: error }, response);
+      if (culprit === 'node') {
         moveFailedNodeToEndOfList(nodes, node);
         route.onFault(error, node);
       }
     }
     const rounds = ++failures / nodes.length;
-    const retryAfterMs = Number(response?.headers.get('retry-after')) * 1_000 || 0;
-    const pauseMs = retryAfterMs || jitteredBackoffMs(rounds - 1);
+    const pause = pauseAfter(response, rounds);
     const retryBudget = await route.retryBudget?.(failure, rounds);
     const hasBegun = response?.ok === true;
-    const decision = decideRetry(failure, { ...request, ...retryBudget, hasBegun, pauseMs, retryAfterMs, rounds });
+    const decision = decideRetry(failure, { ...request, ...retryBudget, ...pause, hasBegun, rounds });
     if (decision === 'give_up') break;
-    if (decision === 'retry') await abortableSleep(pauseMs, signal);
+    if (decision === 'retry') await abortableSleep(pause.pauseMs, signal);
   }
   signal?.throwIfAborted();
+  throw errorForCaller(failure, request);
+}
+
+/**
+ * | Culprit   | The error                                                 | Consequence                           |
+ * |-----------|-----------------------------------------------------------|---------------------------------------|
+ * | `reader`  | comes from the caller's own code, such as its storage     | the caller gets it unchanged          |
+ * | `request` | is a refusal that any node would give                     | the node stays first in the list      |
+ * | `node`    | is any other failure of the node, its proxy or connection | the node moves to the end of the list |
+ *
+ * @param isBroken a wait for the network has failed
+ */
+function culpritOf(error: unknown, isBroken: boolean): 'reader' | 'request' | 'node' {
+  if (!isBroken && !(error instanceof RequestError || error instanceof SyntaxError)) return 'reader';
+  return isPermanentRequestError(error) && !isNodeFailure(error) && !isNotFoundFromProxy(error) ? 'request' : 'node';
+}
+
+function failureToReport(
+  { earlier, latest }: { readonly earlier: unknown; readonly latest: unknown },
+  response: Response | undefined,
+): unknown {
+  // Silence does not replace an earlier failure, which says more.
+  if (latest instanceof NoAnswerError) return earlier;
+  // An attachment may be a page too, so only a failed read shows that a hotspot or a site's server has answered.
+  if (latest instanceof SyntaxError && response && isHtmlPage(response))
+    return new TypeError(describeProxyAnswer(response));
+  return latest;
+}
+
+function pauseAfter(response: Response | undefined, rounds: number): Pick<RetryState, 'pauseMs' | 'retryAfterMs'> {
+  const retryAfterMs = Number(response?.headers.get('retry-after')) * 1_000 || 0;
+  return { retryAfterMs, pauseMs: retryAfterMs || jitteredBackoffMs(rounds - 1) };
+}
+
+/** Keeps invariant 2: the refusal of the last attempt says nothing about an earlier one. */
+function errorForCaller(failure: unknown, { mayHaveArrived }: FailoverRequest): NoAnswerError | RequestError {
   if (!(failure instanceof RequestError))
-    throw new NoAnswerError(failure, request.mayHaveArrived ? 'unknown' : 'did_not_happen');
+    return new NoAnswerError(failure, mayHaveArrived ? 'unknown' : 'did_not_happen');
   const { error, reason, status, subcode } = failure;
-  throw request.mayHaveArrived ? new RequestError(status, error, reason, 'unknown', subcode) : failure;
+  return mayHaveArrived ? new RequestError(status, error, reason, 'unknown', subcode) : failure;
 }
 
 /** Calls that fail together move the list on only once. */
