@@ -13,7 +13,7 @@ import {
   findRevisionInDeviceEntry,
   presentRevisionOf,
 } from '../core/document-entry.ts';
-import { applyDeviceEdit, parentRevisionsForEdit } from '../core/edits.ts';
+import { applyDeviceEdit, type DeviceEdit, parentRevisionsForEdit } from '../core/edits.ts';
 import { applyOwnEdit, changesNothing } from '../core/own-edits.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
 import {
@@ -49,6 +49,12 @@ interface GivenAttachment<Data> {
 
 type Outcome = Written | { readonly id: string; readonly failure: RequestError };
 
+type WritePlan =
+  | { readonly kind: 'already_deleted' | 'unchanged'; readonly rev: string }
+  | { readonly kind: 'conflict' }
+  | { readonly kind: 'missing_attachment'; readonly name: string }
+  | { readonly kind: 'edit'; readonly edit: DeviceEdit };
+
 /** Copies the document, so that the program may change it at once. */
 export function parseDocumentWrite(document: New<object>): IncomingDocumentWrite {
   const body = validateAndSerializeDocument(document);
@@ -74,42 +80,85 @@ export async function writeDeviceDocuments(
   let outcomes: Outcome[] = [];
   await replica.change((pages, context) => {
     const changed = new Map<string, DeviceDocumentEntry>();
-    outcomes = documents.map((document, at) => {
-      const { deleted, id, seenSidesOf, sides = 'one' } = document;
+    const write = (document: IncomingDocumentWrite, stubs: readonly AttachmentStub[]): Outcome => {
+      const { id } = document;
       let before: DeviceDocumentEntry =
         changed.get(id) ?? (document.isNew ? removedSyncedDocument(id) : pages.entry(id));
       // The counters of two first revisions add up. Those of two revisions that follow a deletion conflict.
       if (document.isCopy && context.rules && !before.history)
         before = applyDeviceEdit(before, { parents: [], body: '{}', deleted: true }, context).entry;
-      const base = presentRevisionOf(before, document.base);
-      const live = deviceEntryLiveLeaves(before).map(({ rev }) => rev);
-      // A program that deletes sides one by one may come to a side that its earlier write has taken along.
-      const ender = deleted && before.versions.find(({ ends }) => ends?.some((rev) => rev === base));
-      if (ender && (sides !== 'all' || live.length === 0)) return { id, rev: ender.rev };
-      const isWinner = base === live[0];
-      if (sides === 'all' && live.length > 0 && !isWinner) return { id, failure: updateConflictError() };
-      const parents = sides !== 'one' && isWinner ? live : (seenSidesOf ?? parentRevisionsForEdit)(before, base);
-      if (!parents || (deleted && !base)) return { id, failure: updateConflictError() };
-      const inherited = parents.flatMap((parent) => findRevisionInDeviceEntry(before, parent)?.attachments ?? []);
-      const attachments: AttachmentStub[] = [];
-      for (const [name, { digest }] of document.attachments) {
-        const named = [...added[at]!, ...inherited].filter((stub) => stub.name === name);
-        const isMeant = (each: AttachmentStub) =>
-          each.name === name && (each.digest === digest || digest?.endsWith(each.blob));
-        const stub =
-          (seenSidesOf && named.find(isMeant)) ?? named[0] ?? before.beforeDeletion?.attachments.find(isMeant);
-        if (!stub) return { id, failure: missingAttachmentError(name) };
-        attachments.push(stub);
+      const plan = planWrite(before, document, stubs);
+      switch (plan.kind) {
+        case 'already_deleted':
+        case 'unchanged':
+          return { id, rev: plan.rev };
+        case 'conflict':
+          return { id, failure: updateConflictError() };
+        case 'missing_attachment':
+          return { id, failure: missingAttachmentError(plan.name) };
+        case 'edit': {
+          const { entry, rev } = applyOwnEdit(before, plan.edit, context);
+          changed.set(id, entry);
+          return { id, rev };
+        }
       }
-      const edit = { ...document, parents, attachments };
-      if (document.ifChanged && changesNothing(before, edit)) return { id, rev: base! };
-      const { entry, rev } = applyOwnEdit(before, edit, context);
-      changed.set(id, entry);
-      return { id, rev };
-    });
+    };
+    outcomes = documents.map((document, at) => write(document, added[at]!));
     return { entries: [...changed.values()] };
   });
   return outcomes;
+}
+
+/**
+ * The first row that fits counts.
+ *
+ * | The write                                                       | Plan                 |
+ * |-----------------------------------------------------------------|----------------------|
+ * | deletes a side that an earlier write has taken along            | `already_deleted`    |
+ * | names a revision that it may not follow, or deletes without one | `conflict`           |
+ * | keeps an attachment that the document does not have             | `missing_attachment` |
+ * | has `ifChanged`, and equals its parent                          | `unchanged`          |
+ * | is any other one                                                | `edit`               |
+ *
+ * @param added the attachments whose contents have come with the write
+ */
+function planWrite(
+  entry: DeviceDocumentEntry,
+  document: IncomingDocumentWrite,
+  added: readonly AttachmentStub[],
+): WritePlan {
+  const { deleted, seenSidesOf, sides } = document;
+  const base = presentRevisionOf(entry, document.base);
+  const ender = deleted && entry.versions.find(({ ends }) => ends?.some((rev) => rev === base));
+  if (ender && (sides !== 'all' || deviceEntryLiveLeaves(entry).length === 0))
+    return { kind: 'already_deleted', rev: ender.rev };
+  const parents = parentsOfWrite(entry, document, base);
+  if (!parents || (deleted && !base)) return { kind: 'conflict' };
+  const inherited = parents.flatMap((parent) => findRevisionInDeviceEntry(entry, parent)?.attachments ?? []);
+  const attachments: AttachmentStub[] = [];
+  for (const [name, { digest }] of document.attachments) {
+    const named = [...added, ...inherited].filter((stub) => stub.name === name);
+    const isMeant = (each: AttachmentStub) =>
+      each.name === name && (each.digest === digest || digest?.endsWith(each.blob));
+    // The sides of a conflict may have different contents under one name, so a resolution chooses by the digest.
+    const stub = (seenSidesOf && named.find(isMeant)) ?? named[0] ?? entry.beforeDeletion?.attachments.find(isMeant);
+    if (!stub) return { kind: 'missing_attachment', name };
+    attachments.push(stub);
+  }
+  const edit = { ...document, parents, attachments };
+  return document.ifChanged && changesNothing(entry, edit) ? { kind: 'unchanged', rev: base! } : { kind: 'edit', edit };
+}
+
+/** Undefined when the write may not follow `base`. Only a removal that names the winner takes the other sides along. */
+function parentsOfWrite(
+  entry: DeviceDocumentEntry,
+  { seenSidesOf, sides = 'one' }: IncomingDocumentWrite,
+  base: string | undefined,
+): DeviceEdit['parents'] | undefined {
+  const live = deviceEntryLiveLeaves(entry).map(({ rev }) => rev);
+  if (sides !== 'one' && base === live[0]) return live;
+  if (sides === 'all' && live.length > 0) return undefined;
+  return (seenSidesOf ?? parentRevisionsForEdit)(entry, base);
 }
 
 export async function storeAttachmentContents(
