@@ -7,7 +7,7 @@ import {
   type DeviceWriteContext,
   neverAcknowledgedRevisions,
 } from '../core/document-entry.ts';
-import type { DeviceReplicaChange, DeviceReplicaPageIndex } from '../core/pages.ts';
+import type { DeviceReplicaChange, DeviceReplicaPageIndex, DeviceSyncMetadata } from '../core/pages.ts';
 import { replicaChangeFromPush } from '../core/pulled-batch.ts';
 import { PushDeltaEncoder } from '../core/push-deltas.ts';
 import {
@@ -73,31 +73,19 @@ export class UnsentEditPusher {
     const resend = receipts.resend(receiver);
     const hasMoved = !resend || (await this.#store(resend));
     if (hasMoved) receipts.moveTo(receiver);
-    for (const [answer] of unstored) {
-      if (!(await this.#store(answer, 'relaxed'))) break;
-      unstored.delete(answer);
-    }
-    const answered = new Set([...unstored.values()].flat());
-    // Only a pull tells whether a shared database is still the one that took an edit.
-    const mayGo = (entry: DeviceDocumentEntry) =>
-      !(createIfNew && isResumed) || neverAcknowledgedRevisions(entry)?.length;
-    const choose = () =>
-      outbox.next(
-        replica.pending().filter((entry) => !answered.has(unsentEditsFingerprint(entry)) && mayGo(entry)),
-        Date.now(),
-      );
-    let chosen: DeviceDocumentEntry[][] = choose();
-    const isFrozen = (entry: DeviceDocumentEntry) => freezeDraftRevisions(entry) === entry;
+    if (unstored.size > 0) await this.#storeEarlierAnswers();
+
+    const choose = this.#entryChooser(isResumed);
+    let chosen = choose();
     const freeze = () => {
       chosen = choose().map((entries) => entries.map(freezeDraftRevisions));
       return { entries: chosen.flat() };
     };
-    // On a full device the offer leaves unfrozen. At worst the draft's next save then stands beside it, and not after it.
-    // Under `fields` both would count, so the draft waits.
-    const isUnfrozen = !chosen.flat().every(isFrozen) && !(await this.#store(freeze));
-    const isHeldBack = isUnfrozen && replica.pages.facts.fields;
-    if (isUnfrozen && !isHeldBack) replica.options.storage.notes.set(unfrozenOfferKeyPrefix + replica.space, 'yes');
-    if (isHeldBack) chosen = choose().map((entries) => entries.filter(isFrozen));
+    const areFrozen = chosen.flat().every(isFrozen) || (await this.#store(freeze));
+    const drafts = planDraftOffers(areFrozen, replica.pages.facts);
+    if (drafts === 'send_unfrozen') replica.options.storage.notes.set(unfrozenOfferKeyPrefix + replica.space, 'yes');
+    else if (drafts === 'hold_back') chosen = choose().map((entries) => entries.filter(isFrozen));
+
     const [foreground = [], background = []] = chosen.map((entries) =>
       entries.map(buildDocumentPushOffer).map((offer) => (hasMoved ? receipts.shortened(offer) : offer)),
     );
@@ -107,7 +95,26 @@ export class UnsentEditPusher {
       void this.#deliver(url, background, ids);
     }
     if (foreground.length > 0) await this.#deliver(url, foreground);
-    else if (unstored.size > 0 || !hasMoved || isHeldBack) throw new StorageFullError();
+    else if (unstored.size > 0 || !hasMoved || drafts === 'hold_back') throw new StorageFullError();
+  }
+
+  /** Stores them in their order, as far as the storage has space. */
+  async #storeEarlierAnswers(): Promise<void> {
+    for (const [answer] of this.unstored) {
+      if (!(await this.#store(answer, 'relaxed'))) return;
+      this.unstored.delete(answer);
+    }
+  }
+
+  /** The function gives the entries for the foreground and for the background, from the replica as it is at each call. */
+  #entryChooser(isResumed: boolean): () => DeviceDocumentEntry[][] {
+    const { createIfNew, replica } = this.#link;
+    const answered = new Set([...this.unstored.values()].flat());
+    // Only a pull tells whether a shared database is still the one that took an edit.
+    const mayResend = !(createIfNew && isResumed);
+    const mayGo = (entry: DeviceDocumentEntry) =>
+      !answered.has(unsentEditsFingerprint(entry)) && (mayResend || neverAcknowledgedRevisions(entry)?.length);
+    return () => this.outbox.next(replica.pending().filter(mayGo), Date.now());
   }
 
   /** False when the storage is full. */
@@ -175,6 +182,24 @@ export class UnsentEditPusher {
       this.unstored.set(answer, [...steps.keys()].map(unsentEditsFingerprint));
     if (anonymousRefusal) throw new RequestError(401, anonymousRefusal.error, anonymousRefusal.reason, 'unknown');
   }
+}
+
+function isFrozen(entry: DeviceDocumentEntry): boolean {
+  return freezeDraftRevisions(entry) === entry;
+}
+
+/**
+ * A draft's next save replaces its last revision, unless the replica has stored that one as frozen. A full device cannot store that.
+ *
+ * | Frozen | Rules of fields | Plan            | The draft's next save                                 |
+ * |--------|-----------------|-----------------|-------------------------------------------------------|
+ * | yes    | any             | `send`          | follows the offered revision                          |
+ * | no     | no              | `send_unfrozen` | at worst stands beside the offered revision           |
+ * | no     | yes             | `hold_back`     | would stand beside it, and the rules would count both |
+ */
+function planDraftOffers(areFrozen: boolean, { fields }: DeviceSyncMetadata): 'send' | 'send_unfrozen' | 'hold_back' {
+  if (areFrozen) return 'send';
+  return fields ? 'hold_back' : 'send_unfrozen';
 }
 
 /**
