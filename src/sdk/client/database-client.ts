@@ -1,7 +1,7 @@
 /** The client library's API for one database, which apps call: reads, writes, queries, feeds and sharing over HTTP. */
 
 import { compareRevisions, type RevisionId } from '../../core/document/graph/revision.ts';
-import { isJsonObject } from '../../core/document/json/json-values.ts';
+import { canonicalStoredJson } from '../../core/document/json/canonical-json.ts';
 import {
   ConflictError,
   invalidCallError,
@@ -596,11 +596,7 @@ function requireQuorum(answer: unknown, { headers }: Response): void {
 
 /** Whether two texts differ at most in the order of their fields. */
 function isSameJson(one: string, other: string): boolean {
-  const sorted = (text: string) =>
-    JSON.stringify(JSON.parse(text), (_, value) =>
-      isJsonObject(value) ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))) : value,
-    );
-  return one.length === other.length && sorted(one) === sorted(other);
+  return one.length === other.length && canonicalStoredJson(JSON.parse(one)) === canonicalStoredJson(JSON.parse(other));
 }
 
 function isLinearizable({ headers }: Response): boolean {

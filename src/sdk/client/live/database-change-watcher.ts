@@ -110,11 +110,7 @@ export class DatabaseChangeWatcher {
         if (followsNews) recheckAtMs = readMs + recheckMs;
         followsNews = false;
         const { authorization = '' } = login;
-        const stays =
-          connection &&
-          (connection.authorization === authorization ||
-            (personIn(connection.authorization) === personIn(authorization) &&
-              performance.now() < joinedMs + stayMsMin));
+        const stays = connection && mayStayOn(connection, authorization, readMs - joinedMs);
         if (!stays && !signal?.aborted) {
           join(authorization);
           // The connection may have reported a change before the feed joined it.
@@ -201,6 +197,12 @@ export class DatabaseChangeWatcher {
     const source = isShared ? new CrossTabNotifier(`tercet changes ${this.#tabs}${person}`, alone) : alone;
     return { authorization, notifications, source, listeners: new Set() };
   }
+}
+
+/** A feed moves at once to the connection of another person, and after {@link stayMsMin} to that of a renewed token. */
+function mayStayOn(connection: Connection, authorization: string, stayedMs: number): boolean {
+  if (connection.authorization === authorization) return true;
+  return personIn(connection.authorization) === personIn(authorization) && stayedMs < stayMsMin;
 }
 
 function personIn(token = ''): string | undefined {

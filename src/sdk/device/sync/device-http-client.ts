@@ -192,26 +192,21 @@ export class DeviceHttpClient {
     options: DeviceRequestOptions,
     read: ResponseStreamReader<Item>,
   ): AsyncIterable<Item> {
-    const { body: given, init, method = given ? 'POST' : 'GET', silenceMs = silenceMsDefault } = options;
+    const { body, init, silenceMs = silenceMsDefault } = options;
     // Other calls move the device's list on meanwhile, and this call must still ask each node.
     const nodes = options.url ? [options.url] : [...(await this.urls().catch(noAddress))];
     let untried = nodes.length || noAddress('there is no address');
-    const body = given instanceof Blob ? given : JSON.stringify(given);
-    const own = { method, body, headers: { 'content-type': 'application/json' }, cache: 'no-store' as const };
-    // The provider may have gone on to another person.
-    const { authorization, user = this.hasToken && !init && !authorization ? this.user : undefined } = options;
-    const query = user === undefined ? '' : `${path.includes('?') ? '&' : '?'}device_user=${encodeURIComponent(user)}`;
+    const own = jsonRequestOf(options);
+    const target = this.#withExpectedUser(path, options);
     let noToken: unknown;
-    if (authorization !== undefined)
-      Object.assign(own, { headers: { ...own.headers, authorization }, credentials: 'omit' });
     const route: FailoverNodesAndSender<string> = {
       nodes,
       send: async (url, signal) => {
         // The provider would keep the device waiting once for each node.
         if (noToken) throw noToken;
-        const response = await this.#fetch(url + path + query, init ?? { ...own, signal });
+        const response = await this.#fetch(url + target, init ?? { ...own, signal });
         // A site's server or a hotspot answers with a page.
-        if (given && isHtmlPage(response) && (response.ok || response.status === 405))
+        if (body && isHtmlPage(response) && (response.ok || response.status === 405))
           throw new TypeError(describeProxyAnswer(response));
         return response;
       },
@@ -228,6 +223,25 @@ export class DeviceHttpClient {
       return read(chunks, response);
     });
   }
+
+  /** A request with a token always names its person, because the provider may have gone on to another one. */
+  #withExpectedUser(path: string, options: DeviceRequestOptions): string {
+    const { authorization, init, user = this.hasToken && !init && !authorization ? this.user : undefined } = options;
+    return user === undefined
+      ? path
+      : `${path}${path.includes('?') ? '&' : '?'}device_user=${encodeURIComponent(user)}`;
+  }
+}
+
+function jsonRequestOf({ authorization, body, method = body ? 'POST' : 'GET' }: DeviceRequestOptions): RequestInit {
+  const headers = { 'content-type': 'application/json' };
+  const init = {
+    method,
+    body: body instanceof Blob ? body : JSON.stringify(body),
+    headers,
+    cache: 'no-store' as const,
+  };
+  return authorization === undefined ? init : { ...init, headers: { ...headers, authorization }, credentials: 'omit' };
 }
 
 function isWrite({ method = 'GET' }: RequestInit): boolean {
