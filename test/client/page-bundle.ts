@@ -15,7 +15,7 @@ export function pageChunks(contents: string, options: object) {
   for (const name of first)
     for (const [, path] of files.get(name)!.matchAll(/\b(?:from|import) ?"\.\/([^"]+)"/g)) first.add(path!);
   const chunks = (isFirst: boolean) => [...files].flatMap(([name, code]) => (first.has(name) === isFirst ? code : []));
-  return { first: chunks(true), later: chunks(false) };
+  return { first: chunks(true), later: chunks(false), firstFiles: [...files].filter(([name]) => first.has(name)) };
 }
 
 function filesOf(contents: string, options: object): ReadonlyMap<string, string> {
