@@ -1,4 +1,4 @@
-// A hook of Node's module loader. Clients and devices load parts on demand, and the loader's thread answers in any order. No function
+// A hook of Node's module loader. Devices load Yjs on demand, and the loader's thread answers in any order. No function
 // can replace `import()`, so the hook passes it to `importInTurn`, which outside-work.ts defines during a run.
 export async function load(url, context, nextLoad) {
   const loaded = await nextLoad(url, context);
