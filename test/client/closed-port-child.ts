@@ -1,4 +1,4 @@
-/** A program of the client that end-to-end/runtimes.test.ts runs under Bun and Deno. It prints the outcomes of its writes. */
+/** A program of the client that runtimes/runtimes.test.ts runs under Bun and Deno. It prints the outcomes of its writes. */
 
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';

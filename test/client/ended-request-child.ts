@@ -1,5 +1,5 @@
 /**
- * A program of the client that end-to-end/runtimes.test.ts runs as if it were in workerd, which has no `MessageChannel`, and never
+ * A program of the client that runtimes/runtimes.test.ts runs as if it were in workerd, which has no `MessageChannel`, and never
  * continues the work of a request that has ended. It prints the results of the next request.
  */
 

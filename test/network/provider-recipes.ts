@@ -1,7 +1,7 @@
 /**
  * The recipes of the manual's page on identity providers, and a table of tokens in each provider's shape. The table says what a
  * node answers, and where the provider's own library answers otherwise. conformance/provider-recipes.test.ts holds nodes to it,
- * and end-to-end/provider-libraries.test.ts the libraries.
+ * and provider-libraries/provider-libraries.test.ts the libraries.
  */
 
 import { createSecretKey } from 'node:crypto';

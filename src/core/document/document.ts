@@ -89,7 +89,7 @@ const bodyFields = new Set([
   '_replication_stats',
 ]);
 const underscore = 95;
-const encoder = /* @__PURE__ */ new TextEncoder();
+const encoder = new TextEncoder();
 
 export function bodyFieldNamesOf(document: JsonObject): string[] {
   return keysInSourceOrder(document).filter(isOfBody);

@@ -165,13 +165,6 @@ export function databaseNotFoundError(): TercetError {
   return failure('not_found', 'Database does not exist.', { subcode: 'no_database' });
 }
 
-export function badRequestError(
-  reason: string,
-  code: 'bad_request' | 'bad_arg' | 'invalid_operator' | 'invalid_selector' = 'bad_request',
-): TercetError {
-  return failure(code, reason);
-}
-
 /**
  * Changes an error if something of its request is written already, or on its way. A caller that took the request for not begun
  * would send it a second time.

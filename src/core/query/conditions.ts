@@ -13,7 +13,7 @@
 
 import { parseFieldPath, valueAtFieldPath } from '../document/json/field-paths.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
-import { badRequestError } from '../errors/errors.ts';
+import { failure } from '../errors/errors.ts';
 import {
   badOperatorArgumentError,
   compileSelectorValueOperator,
@@ -26,7 +26,7 @@ export type DocumentMatcher = (document: unknown) => boolean;
 interface ConditionContext {
   readonly path: readonly string[];
   readonly negated: boolean;
-  /** It is an argument, so that a browser loads it only for a selector with `$regex`. */
+  /** A node counts the steps of a pattern, and a device caches them. */
   readonly compileRegex: (pattern: string) => (text: string) => boolean;
 }
 
@@ -86,7 +86,7 @@ function compileOperator(name: string, argument: unknown, context: ConditionCont
     quantifier(name, argument, context) ??
     pattern(name, argument, context) ??
     compileSelectorValueOperator(name, argument, isId ? 'code_units' : 'collated');
-  if (holds === undefined) throw badRequestError(`Invalid operator: ${name}`, 'invalid_operator');
+  if (holds === undefined) throw failure('invalid_operator', `Invalid operator: ${name}`);
   return (document) => {
     const value = valueAtFieldPath(document, path);
     return value !== undefined && holds(value) !== negated;

@@ -6,7 +6,7 @@
  * references, possessive repetition, atomic groups, conditions, recursion.
  */
 
-import { badRequestError, type TercetError } from '../errors/errors.ts';
+import { failure, type TercetError } from '../errors/errors.ts';
 
 export interface RegexCharacterSet {
   readonly negated: boolean;
@@ -113,10 +113,7 @@ interface PatternReader {
 }
 
 function badPatternError(pattern: string, why: string): TercetError {
-  return badRequestError(
-    `Bad argument for operator $regex: ${JSON.stringify(pattern.slice(0, 80))}: ${why}`,
-    'bad_arg',
-  );
+  return failure('bad_arg', `Bad argument for operator $regex: ${JSON.stringify(pattern.slice(0, 80))}: ${why}`);
 }
 
 function peek(reader: PatternReader): string {

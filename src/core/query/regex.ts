@@ -10,7 +10,7 @@
  * written and run backwards, so that its matches end where the look-ahead begins.
  */
 
-import { badRequestError } from '../errors/errors.ts';
+import { failure } from '../errors/errors.ts';
 import {
   parseRegex,
   type RegexAssertion,
@@ -170,7 +170,7 @@ function programOf(root: RegexSyntaxNode, settings: Omit<Program, 'instructions'
 function push(program: Program, instruction: Instruction): number {
   program.total.weight += 1 + (instruction.kind === 'set' ? instruction.node.sets.length : 0);
   if (program.total.weight > programWeightMax) {
-    throw badRequestError('Bad argument for operator $regex: the pattern is too complex', 'bad_arg');
+    throw failure('bad_arg', 'Bad argument for operator $regex: the pattern is too complex');
   }
   return program.instructions.push(instruction) - 1;
 }

@@ -1,6 +1,6 @@
 /** The Mango operators that test one value (`$eq`, `$in`, `$mod` and others), for the selector compiler. */
 
-import { badRequestError, type TercetError } from '../errors/errors.ts';
+import { failure, type TercetError } from '../errors/errors.ts';
 import { compareCodeUnits } from './code-units.ts';
 import { createCollatedSetLookup } from './collated-set.ts';
 import { type CollationMode, compareCollated, compareCollatedWithTieBreak } from './collation.ts';
@@ -49,8 +49,7 @@ export function compileSelectorValueOperator(
     case '$mod':
       return remainder(argument);
     case '$beginsWith': {
-      if (typeof argument !== 'string')
-        throw badRequestError(`Invalid operator: ${name} needs a text`, 'invalid_operator');
+      if (typeof argument !== 'string') throw failure('invalid_operator', `Invalid operator: ${name} needs a text`);
       return (value) => typeof value === 'string' && value.startsWith(argument);
     }
     default:
@@ -59,7 +58,7 @@ export function compileSelectorValueOperator(
 }
 
 export function badOperatorArgumentError(name: string, argument: unknown): TercetError {
-  return badRequestError(`Bad argument for operator ${name}: ${JSON.stringify(argument).slice(0, 200)}`, 'bad_arg');
+  return failure('bad_arg', `Bad argument for operator ${name}: ${JSON.stringify(argument).slice(0, 200)}`);
 }
 
 /** In this comparison any other type comes before all ids. */

@@ -6,7 +6,7 @@
 import { limits } from '../config/config.ts';
 import { ExactNumber, exactNumbersToDoubles } from '../document/json/exact-number.ts';
 import { isJsonObject, isJsonPrimitive, keysInSourceOrder } from '../document/json/json-values.ts';
-import { badRequestError, failure } from '../errors/errors.ts';
+import { failure } from '../errors/errors.ts';
 import { compileSelectorCondition, type DocumentMatcher } from './conditions.ts';
 import { compileRegex } from './regex.ts';
 import { regexPatternLengthMax } from './regex-parser.ts';
@@ -37,7 +37,7 @@ export interface SelectorCostEstimate {
  * @throws TercetError `bad_request` when the selector is not an object, or beyond a limit
  */
 export function estimateSelectorCost(selector: unknown): SelectorCostEstimate {
-  if (!isJsonObject(selector)) throw badRequestError('Selector error: expected a JSON object');
+  if (!isJsonObject(selector)) throw failure('bad_request', 'Selector error: expected a JSON object');
   const cost = { conditions: 0, size: 0, patterns: 0, steps: 0, hasExactNumbers: false };
   measure(cost, selector, { name: '', depth: 0, pathLength: 0 });
   return cost;
@@ -63,7 +63,8 @@ function measure(cost: SelectorCostEstimate, value: unknown, { depth, name, path
   if (name === '$regex' && typeof value === 'string')
     cost.patterns += value.slice(0, regexPatternLengthMax).split(/\\p/i).length;
   if (isLeaf(value)) return;
-  if (depth === selectorDepthMax) throw badRequestError(`Selector error: nested deeper than ${selectorDepthMax}`);
+  if (depth === selectorDepthMax)
+    throw failure('bad_request', `Selector error: nested deeper than ${selectorDepthMax}`);
   if (isJsonObject(value)) {
     for (const inner of keysInSourceOrder(value))
       measure(cost, value[inner], { name: inner, depth: depth + 1, pathLength: pathLength + inner.length });

@@ -1,6 +1,6 @@
 /**
  * Random bytes in React Native, which has no `crypto`. Expo has a secure source, and an app may have added one. Without both, ids
- * are still unique, but no secret is made. This file also takes the place of client/secrets.ts.
+ * are still unique, but no secret is made. This file also takes the place of client/people/secrets.ts.
  */
 
 import { bytesToHex } from '../client/ids/random-ids.ts';

@@ -145,7 +145,7 @@ export interface DocumentEdit extends ValidatableWrite {
   readonly idempotencyKey?: string | undefined;
   /** The key that the edits of a bulk request have in common; see retry-fence.ts. */
   readonly requestKey?: string | undefined;
-  /** The last edit of this document by the same client, if the key names one; see client/previous-writes.ts. */
+  /** The last edit of this document by the same client, if the key names one; see client/documents/previous-writes.ts. */
   readonly follows?: RevisionId | undefined;
   /** Set by the database, which writes the edit again when its batch has left the state of its text to a thread. */
   readonly states?: CrdtStatePreparer | undefined;

@@ -7,7 +7,7 @@
  * idempotency key. It leaves out the author and the time, or two leaders would make two revisions of one edit.
  */
 
-import { assert, badRequestError } from '../../errors/errors.ts';
+import { assert, failure } from '../../errors/errors.ts';
 
 declare const revisionBrand: unique symbol;
 
@@ -20,7 +20,7 @@ export type DigestFunction = (bytes: Uint8Array, suffix?: Uint8Array) => string;
 export const revisionGenerationMax = 9_007_199_254_740_991;
 // Sixteen digits may exceed the maximum, which `parseRevision` checks by comparing texts of equal length.
 const revisionPattern = /^[1-9][0-9]{0,15}-[0-9A-Za-z._-]{1,64}$/;
-const encoder = /* @__PURE__ */ new TextEncoder();
+const encoder = new TextEncoder();
 const dash = 45;
 const zero = 48;
 
@@ -92,12 +92,13 @@ export function deriveRevisionId(content: RevisionDigestInput, digest: DigestFun
   const parents = normalizeRevisionParents(content.parents);
   let generation = 0;
   for (const parent of parents) generation = Math.max(generation, generationOf(parent));
-  if (generation >= revisionGenerationMax) throw badRequestError('The revision has the highest generation there is.');
+  if (generation >= revisionGenerationMax)
+    throw failure('bad_request', 'The revision has the highest generation there is.');
   return formatRevisionId(generation + 1, digest(...contentBytes(content, parents)));
 }
 
 /** A shared buffer for the bytes to digest. It can be shared because the digest is computed before the next call. */
-const scratch = /* @__PURE__ */ new Uint8Array(65_536);
+const scratch = new Uint8Array(65_536);
 
 /**
  * The bytes that the digest covers: two lines that cannot contain a line break, then the body. With an idempotency key

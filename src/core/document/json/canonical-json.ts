@@ -8,7 +8,7 @@
  * names such as `10`, which JavaScript objects list before all others, sorted as numbers.
  */
 
-import { badRequestError } from '../../errors/errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { ExactNumber } from './exact-number.ts';
 import { type JsonObject, keysInSourceOrder } from './json-values.ts';
 
@@ -192,7 +192,7 @@ function stringifyCanonical(value: unknown): string {
 }
 
 function nestedTooDeeply(): Error {
-  return badRequestError('The JSON is nested too deeply.');
+  return failure('bad_request', 'The JSON is nested too deeply.');
 }
 
 function sorted(names: readonly string[]): readonly string[] {

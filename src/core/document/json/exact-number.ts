@@ -6,7 +6,7 @@
  *     12345678901234567890   0.10000000000000001   not held: an ExactNumber stands in their place
  */
 
-import { badRequestError } from '../../errors/errors.ts';
+import { failure } from '../../errors/errors.ts';
 
 const zero = 0x30;
 const abbreviatedLengthMax = 40;
@@ -28,7 +28,10 @@ export class ExactNumber {
 
   /** JSON.stringify cannot write the original text, and any other text would be another number. So it fails. */
   toJSON(): never {
-    throw badRequestError(`The number ${truncateNumberLiteral(this.text)} has more digits than can be kept here.`);
+    throw failure(
+      'bad_request',
+      `The number ${truncateNumberLiteral(this.text)} has more digits than can be kept here.`,
+    );
   }
 }
 

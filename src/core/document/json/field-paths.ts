@@ -1,6 +1,6 @@
 /** Parses dotted field paths (`a.b`) and reads or projects their values, for Mango queries, indexes and imports. */
 
-import { badRequestError } from '../../errors/errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { isJsonObject, type JsonObject } from './json-values.ts';
 
 const arrayIndex = /^(?:0|[1-9][0-9]{0,8})$/;
@@ -11,7 +11,7 @@ const arrayIndex = /^(?:0|[1-9][0-9]{0,8})$/;
  */
 export function parseFieldPath(field: string): readonly string[] {
   const parts = field.split(/(?<!\\)\./).map((part) => part.replace(/^\\\$/, '$').replaceAll('\\.', '.'));
-  if (parts.includes('')) throw badRequestError(`Invalid field name: ${field}`);
+  if (parts.includes('')) throw failure('bad_request', `Invalid field name: ${field}`);
   return parts;
 }
 

@@ -4,7 +4,7 @@ import { ExactNumber } from './exact-number.ts';
 
 /** Matches text beyond ASCII. Only there do code units and UTF-8 bytes differ in number. */
 const nonAscii = /[\u0080-\uffff]/;
-const encoder = /* @__PURE__ */ new TextEncoder();
+const encoder = new TextEncoder();
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 

@@ -20,7 +20,7 @@ const exponentSign = 0x65;
 const scannedDigitsMax = 64;
 /** In a longer string, the engine's search for a quote is many times faster than a loop. */
 const scannedStringBytesMax = 64;
-const encoder = /* @__PURE__ */ new TextEncoder();
+const encoder = new TextEncoder();
 
 export interface JsonParseOptions {
   /** How many arrays and objects may be nested. */

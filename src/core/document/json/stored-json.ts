@@ -1,6 +1,6 @@
 /**
  * A small JSON parser that keeps long numbers exact, for text that Tercet itself has written. The client, devices and
- * field merges use it, because the parser of requests (lossless-json.ts) is too large for a browser's download.
+ * field merges use it. Such text needs neither the limits nor the messages of the parser of requests (lossless-json.ts).
  */
 
 import { ExactNumber, fitsDoubleExactly } from './exact-number.ts';

@@ -28,7 +28,7 @@ import {
   XmlElement,
   XmlText,
 } from 'yjs';
-import { badRequestError } from '../../errors/errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { DigestFunction } from '../graph/revision.ts';
 import { diffTextByLines } from './text-diff.ts';
 import { isTextPieceInYjsSnapshot, yjsTextKey } from './text-pieces.ts';
@@ -172,7 +172,8 @@ export type RichTextContent = ReadonlyMap<string, readonly RichTextNode[]>;
 export function readRichText(doc: Doc, state = snapshot(doc)): RichTextContent {
   const childrenOf = (parent: Parameters<typeof typeListToArraySnapshot>[0], depth = 0): RichTextNode[] =>
     typeListToArraySnapshot(parent, state).map((child) => {
-      if (depth >= copyDepthMax) throw badRequestError('The blocks of the rich text are nested too deeply for a copy.');
+      if (depth >= copyDepthMax)
+        throw failure('bad_request', 'The blocks of the rich text are nested too deeply for a copy.');
       if (!(child instanceof XmlElement || child instanceof XmlText)) throw uncopyableError();
       const attributes = typeMapGetAllSnapshot(child, state);
       const delta: readonly { insert: unknown }[] = child instanceof XmlText ? child.toDelta(state) : [];
@@ -187,7 +188,7 @@ export function readRichText(doc: Doc, state = snapshot(doc)): RichTextContent {
 }
 
 function uncopyableError(): Error {
-  return badRequestError('The rich text embeds shared types of Yjs, which Tercet cannot copy.');
+  return failure('bad_request', 'The rich text embeds shared types of Yjs, which Tercet cannot copy.');
 }
 
 /** Replaces only the blocks that differ, so the cursors and edits of others in the rest stay. To be called in a transaction. */

@@ -30,7 +30,7 @@ import {
   type Snapshot,
   snapshot,
 } from 'yjs';
-import { assert, badRequestError } from '../../errors/errors.ts';
+import { assert, failure } from '../../errors/errors.ts';
 import type { DigestFunction, RevisionId } from '../graph/revision.ts';
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import type { JsonObject } from '../json/json-values.ts';
@@ -260,7 +260,8 @@ function editRichText(doc: Doc, { body, own, parent }: OpenedEdit, { digest, edi
     if (text === wordsOfRichText(own)) copyRichText(own, doc, digest);
   } else if (asksForOtherWords) {
     if ((edit?.draft ?? edit?.formerRev ?? edit?.isUpgrade) === undefined)
-      throw badRequestError(
+      throw failure(
+        'bad_request',
         'The document has a rich text, and `text` only shows its words. Change it in an editor, or replace it with `"yjs": null`.',
       );
     recordLinesWrittenOverRichText(doc, words, text, digest);

@@ -7,7 +7,7 @@
  */
 
 import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
-import { badRequestError } from '../../errors/errors.ts';
+import { failure } from '../../errors/errors.ts';
 
 /** Pairs of operators that are each other's negation if the field exists. */
 const opposites: Readonly<Record<string, string>> = {
@@ -70,7 +70,7 @@ function normalizeField(name: string, argument: unknown, context: FieldContext):
 }
 
 function operation(name: string, argument: unknown, { field, negated }: FieldContext): JsonObject {
-  if (field === '') throw badRequestError('One or more conditions is missing a field name.', 'invalid_selector');
+  if (field === '') throw failure('invalid_selector', 'One or more conditions is missing a field name.');
   if (!negated) return { [field]: { [name]: argument } };
   if (name === '$exists') return { [field]: { $exists: argument !== true } };
   const opposite = opposites[name];

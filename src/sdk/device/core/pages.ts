@@ -23,7 +23,7 @@ export interface DeviceSyncMetadata
   readonly isFilled?: boolean;
   /** The JSON of each selector of the last complete pull. An empty text stands for all documents. Older releases store none. */
   readonly selectors?: readonly string[] | undefined;
-  /** During a refill, which is a pull from the first document on: the sequence at its beginning. */
+  /** In a first sync: the sequence at its beginning. */
   readonly refillsFrom?: number | undefined;
   /** Counts the occasions on which the node may have lost revisions; see lost-revisions.ts. */
   readonly comparison?: number | undefined;

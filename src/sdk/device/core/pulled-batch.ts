@@ -4,7 +4,8 @@
  *
  * A pull has the documents that the device has asked for by id, and then those of the node's changes feed. Only an answer by id has
  * the whole history, and tells why something is missing. So wherever the feed leaves a doubt, the entry becomes *stale*, and the next
- * pull asks for it. A *refill* is a pull that begins at the first document. lost-revisions.ts explains *comparisons*.
+ * pull asks for it. A *refill* is a pull that begins at the first document, as a first sync does.
+ * lost-revisions.ts explains *comparisons*.
  */
 
 import { findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';

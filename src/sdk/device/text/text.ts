@@ -60,7 +60,7 @@ import {
   yjsSnapshotOfVersion,
 } from '../../../core/document/text/text-versions.ts';
 import { unionYjsSnapshots } from '../../../core/document/text/yjs-snapshots.ts';
-import { badRequestError } from '../../../core/errors/errors.ts';
+import { failure } from '../../../core/errors/errors.ts';
 import { portableDigest128 } from '../../client/ids/sha256.ts';
 import type { Conflict } from '../../client/types/client-types.ts';
 import { TextAuthorshipRecorder, TextRestoreTransactionOrigin } from './authorship-recorder.ts';
@@ -196,7 +196,7 @@ export class SharedText {
   }
 
   #requireHistory(): void {
-    if (!keepsTextHistory(this.doc)) throw badRequestError('The document keeps no history.');
+    if (!keepsTextHistory(this.doc)) throw failure('bad_request', 'The document keeps no history.');
   }
 
   #changesText({ changedParentTypes }: Transaction): boolean {

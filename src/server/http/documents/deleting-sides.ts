@@ -1,6 +1,6 @@
 /**
  * Deletes a document with all sides of its conflict, for `DELETE` with the parameter `sides`, which the client's `remove` sends
- * (client/removal.ts). One tombstone has all sides as its parents. So it is stored wholly or not at all, and it has seen all writes
+ * (client/documents/removal.ts). One tombstone has all sides as its parents. So it is stored wholly or not at all, and it has seen all writes
  * that a merge of these sides at another replica may bring.
  */
 

@@ -103,7 +103,7 @@ async function storeRetryFence(exchange: HttpExchange, database: Database, edit:
 }
 
 /**
- * Adds the earlier write that the key of the typed client names (client/previous-writes.ts). The id of the revision covers
+ * Adds the earlier write that the key of the typed client names (client/documents/previous-writes.ts). The id of the revision covers
  * the key, so all nodes that make the revision know the same earlier write.
  */
 function withFollowedWrite(exchange: HttpExchange, edits: readonly DocumentEdit[]): readonly DocumentEdit[] {

@@ -7,7 +7,7 @@
  */
 
 import { mayNeedCrdtState } from '../../../core/document/text/shared-text.ts';
-import { badRequestError, type TercetError } from '../../../core/errors/errors.ts';
+import { failure, type TercetError } from '../../../core/errors/errors.ts';
 import { type AttachCrdtStateInput, executeMergeJob, type MergeJobResult } from '../conflicts/merge-jobs.ts';
 import {
   isMergeBudgetError,
@@ -96,7 +96,7 @@ export function tryAddCrdtStateOnMainThread(batch: WriteBatch, edit: AttachCrdtS
 }
 
 function toBodyOrError(result: MergeJobResult<'attachCrdtState'>): BodyOrError {
-  return 'refusal' in result ? badRequestError(result.refusal) : result;
+  return 'refusal' in result ? failure('bad_request', result.refusal) : result;
 }
 
 /** Copies each edit only when it is taken, so that the taker can pause within a long list. */
