@@ -3,7 +3,8 @@
  * database/admission/replicated-write-reviewer.ts runs it as a merge job for the revisions that devices push.
  *
  * The *base* of a revision is what the rule makes of the accepted revisions that it builds on: its parents, and those whose writes
- * its field versions name. A revision that equals its base is a merge. Any other one is an edit of its base.
+ * its field versions name. A revision is a merge if its base joins several revisions, it equals that base, and it claims no write
+ * of its own. Any other one is an edit of its base.
  *
  *     O ── A            Ann renames           M equals the merge of A and B, so it is a merge
  *      └── B ── M       Ben moves             E has the writes of A, so it is an edit of that merge, even if M never arrives

@@ -4,7 +4,8 @@
  *
  * Invariants:
  * 1. Every live leaf has a version.
- * 2. A revision that was made here stays in `unsent` until a node has it, or until it is in `refused`.
+ * 2. A revision that was made here stays in `unsent` until a node has it, it is in `refused`, another revision with its changes
+ *    replaces it, or the program discards it.
  * 3. The versions from which unsent revisions come are kept: they are the base of a merge, and readers see them after a refusal.
  */
 
@@ -123,7 +124,7 @@ export interface DeviceWriteContext {
   readonly ms: number;
   /** Differs between all tabs and devices. */
   readonly writer: string;
-  /** See `SyncResponseHeader`. */
+  /** See `SyncResponseFirstLine`. */
   readonly isTimed?: boolean | undefined;
   /** The runs of writes that this tab has begun. Without them, field versions remember fewer writes. */
   readonly runs?: FieldWriteIdAllocator | undefined;
@@ -176,7 +177,7 @@ export function liveLeavesKeyOf(entry: DeviceDocumentEntry): string {
   return String(deviceEntryLiveLeaves(entry).map(({ rev }) => rev));
 }
 
-/** The leaf on which a person who saw this revision goes on: a descendant of it, and the own one among several. */
+/** The leaf on which a person who saw this revision goes on: a descendant of it, or else any live leaf. Among several, an own one comes first. */
 export function findDescendantLeaf(
   entry: DeviceDocumentEntry,
   seen: string | undefined,
@@ -311,7 +312,7 @@ export function flagDeviceEntryUnconfirmed(entry: DeviceDocumentEntry): DeviceDo
   return { ...entry, isStale: true, comparison: -1 };
 }
 
-/** The entry without the revisions that the nodes have. */
+/** Keeps only the refused edits and the counts of saves. Unsent revisions go too, so the caller has to see to invariant 2. */
 export function clearDeviceEntryRevisions({ id, refused, saves }: DeviceDocumentEntry): DeviceDocumentEntry {
   return { id, history: '', sides: 0, versions: [], refused, saves };
 }

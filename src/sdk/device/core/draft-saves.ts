@@ -8,7 +8,9 @@
  * A draft saves several times a second. Each save replaces the one before it until that is offered to a node, so an hour of
  * typing without a network makes one revision.
  *
- * Counters and sets take the difference between the seen and the wanted value. `SaveOutcome` lists all cases.
+ * Counters and sets take the difference between the seen and the wanted value. Under `latest`, a save counts as later than the present value.
+ *
+ * A repeated save is dropped first, and one from a refused edit is put in that edit's place. `SaveOutcome` lists all other cases.
  */
 
 import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
@@ -46,7 +48,7 @@ export interface DraftSave {
   readonly earlier?: EarlierSave | undefined;
   /** The version that the person saw, which the replica loses when the document leaves its selector. */
   readonly shown?: SyncedRevision | undefined;
-  /** Nobody can tell what the save changes, so it becomes a side of its own. */
+  /** Nobody can tell what the save changes, so it must not be merged into the present version. */
   readonly isClash?: boolean;
 }
 
@@ -120,7 +122,7 @@ function lastSaveIn({ history }: DeviceDocumentEntry, { earlier }: DraftSave): D
   return earlier && (!history || history.includes(earlier.version.rev)) ? earlier.version : undefined;
 }
 
-/** Where a save goes. The *present* version is the live leaf that descends from the one that the person saw. */
+/** Where a save goes. The *present* version is the document's live leaf. In a conflict, `findDescendantLeaf` chooses one. */
 type SaveOutcome =
   /** The save changes nothing, or the present version has its changes already. */
   | { readonly kind: 'unchanged'; readonly rev: RevisionId }

@@ -5,7 +5,9 @@
  * A pull has the documents that the device has asked for by id, and then those of the node's changes feed. Only an answer by id has
  * the whole history, and tells why something is missing. So wherever the feed leaves a doubt, the entry becomes *stale*, and the next
  * pull asks for it. A *refill* is a pull that begins at the first document, as a first sync does.
- * lost-revisions.ts explains *comparisons*.
+ * lost-revisions.ts explains *comparisons*, and partial-entries.ts the `cut` of an entry.
+ *
+ * The answer to a push is stored from here too. It sets `takenFrom`, the local sequence after which the next pull has to confirm own edits.
  */
 
 import { findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
@@ -148,7 +150,7 @@ function flagAsFormer(entry: DeviceDocumentEntry): DeviceDocumentEntry {
   return entry.history ? { ...entry, cut: entry.cut || 1, isStale: true, isFormer: true } : entry;
 }
 
-/** The feed leaves deleted documents out. A node may know unsent revisions as the past of a deletion, which would then never come. */
+/** An unsent revision may equal an ancestor of a deletion that the feed leaves out. So the device asks by id before it pushes. */
 function flagAsPartial(entry: DeviceDocumentEntry): DeviceDocumentEntry {
   return { cut: 1, ...entry, isStale: true };
 }

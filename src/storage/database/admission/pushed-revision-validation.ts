@@ -1,6 +1,6 @@
 /**
  * Asks the validation functions about a pushed revision, for replicated-write-reviewer.ts. document/merge/pushed-revision.ts tells
- * what the revision is:
+ * what the revision is. A *detour* is a change that the sender has taken back, so that the body does not show it.
  *
  *     the revision           the functions are asked here                         if they refuse
  *     a merge                about the merge (merge-validation.ts)                the node refuses it
@@ -50,7 +50,10 @@ export async function judgePushedRevision(pushed: PushedCase): Promise<Replicate
   }
 }
 
-/** An admin can remove the functions, so his field versions need no check. Those of a replication have the edits of many people. */
+/**
+ * The revision with the field versions that have passed a check, or with none. An admin keeps those that he has sent: he could remove
+ * the functions anyway, and a replication under his name carries the writes of many people.
+ */
 export function withCheckedFieldVersions(
   arrival: ReplicatedRevision,
   fieldVersions: string | undefined,
@@ -98,6 +101,7 @@ async function judgeFieldVersions(pushed: PushedCase, review: PushedEditReview):
     return { ...withCheckedFieldVersions(arrival, undefined), former };
   const accepts = async (writes: readonly WriteValidationInput[]) => !(await refusalsOf(pushed, writes)).some(Boolean);
   const overLeaves = review.overwritten.map((leaf) => ({ document: content, former: { ...leaf, id: arrival.id } }));
+  // The base rests on the field versions. Without them the edit has no `former`, and is validated against its stored ancestor.
   if (!(await accepts(overLeaves))) return withCheckedFieldVersions(arrival, undefined);
   const detourResults: PushedRevision['detourResults'][number][] = [];
   for (const { from, isOfRival, paths, to } of review.detours) {
