@@ -56,7 +56,7 @@ async function makeRepository(directory: string, manifest: PackageManifest): Pro
   );
   // npm builds twice when it installs from git, and `npm run check` has checked the types.
   await changeJson(join(directory, 'tsconfig.build.json'), ({ compilerOptions }) =>
-    Object.assign(compilerOptions as Json, { noCheck: true, incremental: true }),
+    Object.assign(compilerOptions as Json, { noCheck: true }),
   );
   const git = (...words: string[]) => execute('git', ['-C', directory, ...words]);
   await git('init', '--quiet');

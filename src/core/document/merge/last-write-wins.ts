@@ -60,6 +60,7 @@ export function resolveByLastWriteWins(leaves: readonly ResolvableLeaf[], digest
   const sides = leaves.filter(({ revision }) => parents.has(revision)).sort(compareLeavesByWinnerRule);
   const [best, ...others] = sides;
   assert(best, 'the parents of a merge are leaves');
+  // The best side then is the latest edit, so its types of attachments count, and the comparison may ignore the others.
   const isRepeated = resolution.revision.stamp === (hasTime(best) ? best.stamp : undefined);
   return isRepeated && others.every((side) => compareContents(side, best) === 0)
     ? { kind: 'ended', revisions: others.map(({ revision }) => revision) }
