@@ -5,6 +5,7 @@ import { checkCallOptions, feedCallOptionNames } from '../../client/input/option
 import type { Change, ChangesOptions, Doc } from '../../client/types/client-types.ts';
 import { type DeviceDocumentEntry, deviceEntryLiveLeaves } from '../core/document-entry.ts';
 import type { DeviceReplicaPageIndex } from '../core/pages.ts';
+import { sequenceOfStoredEntry } from '../core/pages.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
 import { compileDeviceSelector } from './compiled-query.ts';
 import type { OpenedDeviceDatabase } from './open-device-database.ts';
@@ -58,7 +59,7 @@ function entriesAfter(pages: DeviceReplicaPageIndex, ids: Iterable<string>, sinc
   return [...ids]
     .map((id) => pages.entry(id))
     .filter(({ sequence = 0 }) => sequence > since)
-    .sort((a, b) => a.sequence! - b.sequence!);
+    .sort((a, b) => sequenceOfStoredEntry(a) - sequenceOfStoredEntry(b));
 }
 
 function latestStateOf<Body>(database: OpenedDeviceDatabase<Body>, entry: DeviceDocumentEntry): LatestState<Body> {

@@ -117,7 +117,7 @@ export async function writeDeviceDocuments(
  * | deletes a side that an earlier write has taken along            | `already_deleted`    |
  * | names a revision that it may not follow, or deletes without one | `conflict`           |
  * | keeps an attachment that the document does not have             | `missing_attachment` |
- * | has `ifChanged`, and equals its parent                          | `unchanged`          |
+ * | has `ifChanged`, equals its parent, and brings no content       | `unchanged`          |
  * | is any other one                                                | `edit`               |
  *
  * @param added the attachments whose contents have come with the write
@@ -146,7 +146,9 @@ function planWrite(
     attachments.push(stub);
   }
   const edit = { ...document, parents, attachments };
-  return document.ifChanged && changesNothing(entry, edit) ? { kind: 'unchanged', rev: base! } : { kind: 'edit', edit };
+  // A program uploads an equal content again to repair one that the nodes have lost.
+  const mayBeSkipped = document.ifChanged && added.length === 0;
+  return mayBeSkipped && changesNothing(entry, edit) ? { kind: 'unchanged', rev: base! } : { kind: 'edit', edit };
 }
 
 /** Undefined when the write may not follow `base`. Only a removal that names the winner takes the other sides along. */
