@@ -725,7 +725,7 @@ describe('the undo of a deletion', () => {
 });
 
 it('an update that brings the same file again is written, because that repairs a lost content', async () => {
-  const file = { _attachments: { note: { content_type: 'text/plain', data: btoa('tea') } } };
+  const file = { _attachments: { note: { content_type: 'text/plain', data: btoa('tea') } } } as Card;
   const { cards } = (await scene('keep', file)).ann;
   expect((await cards.update('a', (card) => ({ ...card })))?._rev).toMatch(/^1-/);
   expect((await cards.update('a', (card) => ({ ...card, ...file })))?._rev).toMatch(/^2-/);

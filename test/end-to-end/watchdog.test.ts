@@ -11,10 +11,10 @@ test('a file that blocks its thread fails by its name, and the other files run',
     'blocked.test.js': `test('blocks', () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 40_000));`,
     'sound.test.js': `test('ends', () => {});`,
     'vitest.config.js': `
-      import { closingLine } from '../runner/closing-line.ts';
+      import { closingLine } from '../../test/runner/closing-line.ts';
       export default { test: {
         globals: true, isolate: false, maxWorkers: 2, provide: { fileTimeoutMs: 5_000 },
-        setupFiles: ['../runner/watchdog.ts'], reporters: [closingLine()],
+        setupFiles: ['../../test/runner/watchdog.ts'], reporters: [closingLine()],
       } };`,
   };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
