@@ -10,7 +10,7 @@ it('sums up the time of each function over all its samples, without idle time', 
   ];
   const profile = { nodes, samples: [1, 2, 3, 2], timeDeltas: [5_000, 1_000, 500, 2_000] };
   expect([...selfTimes(profile)]).toEqual([
-    ['parse http/body.js:10', 3],
+    ['parse server/http/body.js:10', 3],
     ['(anonymous) node:internal/streams:10', 0.5],
   ]);
 });
