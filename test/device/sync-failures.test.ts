@@ -241,6 +241,20 @@ describe('an edit whose attachment was replaced and compacted', () => {
       await expect.poll(() => forgetful.sync.refused).toEqual([]);
     },
   );
+
+  it('keeps the file in a retry, once its author has brought it back', async () => {
+    const base = { _id: 'a', _rev: '1-a', _attachments: { photo: { content_type: 'image/png', data: btoa('old') } } };
+    const { name, notes, remote } = await scene({}, { storage: { ...memoryStorage(), setFile: async () => {} } });
+    await notes.adopt([base], { unsent: false });
+    await notes.update('a', patch({ text: 'milk' }));
+    await expect.poll(() => notes.sync.refused.map(({ error }) => error)).toEqual(['missing_stub', 'lost']);
+    await world.post(`/${name}/_bulk_docs`, { new_edits: false, docs: [base] });
+    await expect.poll(() => notes.sync.refused).toHaveLength(1);
+    await notes.retry(notes.sync.refused[0]!);
+    await notes.sent();
+    expect(await remote.get('a')).toMatchObject({ text: 'milk' });
+    expect(await (await remote.attachment('a', 'photo'))?.text()).toBe('old');
+  });
 });
 
 describe('a lost version whose attachment the device never fetched', () => {
