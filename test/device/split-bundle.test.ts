@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type * as DeviceEntry from '../../src/sdk/device/device.ts';
 import { pageChunks } from '../client/page-bundle.ts';
 import { collect } from '../client/scene.ts';
@@ -16,16 +16,21 @@ interface Memo {
 }
 
 let bundled: typeof DeviceEntry;
+let site: string;
 
 beforeAll(() => {
-  const site = mkdtempSync(join(tmpdir(), 'tercet-split-'));
-  writeFileSync(join(site, 'package.json'), '{"type":"module"}');
-  const { firstFiles } = pageChunks("export * from './src/sdk/device/device.ts'", {});
-  for (const [name, code] of firstFiles) writeFileSync(join(site, name), code);
-  // Vitest would take over an `import`, and the imports inside the bundle with it.
-  bundled = createRequire(import.meta.url)(join(site, 'page.js'));
+  site = mkdtempSync(join(tmpdir(), 'tercet-split-'));
+  bundled = loadBundle(site);
   return () => rmSync(site, { recursive: true });
 });
+
+function loadBundle(folder: string, change = (code: string) => code): typeof DeviceEntry {
+  writeFileSync(join(folder, 'package.json'), '{"type":"module"}');
+  const { firstFiles } = pageChunks("export * from './src/sdk/device/device.ts'", {});
+  for (const [name, code] of firstFiles) writeFileSync(join(folder, name), change(code));
+  // Vitest would take over an `import`, and the imports inside the bundle with it.
+  return createRequire(import.meta.url)(join(folder, 'page.js'));
+}
 
 /** The device reaches `line.world`, and is offline without it. */
 function openPage(world?: LoneNode) {
@@ -200,4 +205,23 @@ it('retries and dismisses refused edits offline', async () => {
   const [retried, dismissed] = notes.sync.refused;
   await Promise.all([notes.retry(retried!), notes.dismiss(dismissed!)]);
   expect([await idsIn(notes), notes.sync.refused, failedImports]).toEqual([[retried!.id], [], []]);
+});
+
+it('asks for Yjs before the first write, and stores edits although that download never ends', async () => {
+  const download = vi.fn(() => new Promise(() => {}));
+  vi.stubGlobal('download', download);
+  const stalled = loadBundle(mkdtempSync(join(site, 'stalled-')), (code) =>
+    code.replaceAll(' import(', ' globalThis.download('),
+  );
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const fetch = () => Promise.reject(new TypeError('no network'));
+  const device = stalled.openDevice('http://localhost', { storage: stalled.memoryStorage(), fetch, onFault() {} });
+  const notes = device.database<Memo>('notes', { resolver: 'text' });
+  await notes.get('a');
+  expect(download).toHaveBeenCalledOnce();
+  await Promise.all([notes.put({ _id: 'a', text: 'tea' }), vi.advanceTimersByTimeAsync(5_000)]);
+  await notes.put({ _id: 'b', text: 'rice' });
+  expect(await idsIn(notes)).toEqual(['a', 'b']);
+  await device.close();
 });

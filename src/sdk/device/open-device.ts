@@ -67,7 +67,7 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
       return this.#sharing;
     };
     const opened = this.#opened;
-    this.#components = { ...options, storage, nodes, tabs, opened, onFault, onWritten, sharing };
+    this.#components = { ...options, storage, nodes, tab: randomHex(4), tabs, opened, onFault, onWritten, sharing };
     nodes.user = user ?? storage.notes.get(userKey);
     tabs.subscribe((message) => message.kind === 'session' && this.#switchUser(user ?? message.user));
     onWindowEvents(['online'], this.#open.signal, () => this.#endSession());

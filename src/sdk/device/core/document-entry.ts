@@ -80,6 +80,8 @@ interface OwnWrite {
   /** The revision and the value of the last one. */
   readonly rev: RevisionId;
   readonly after: string;
+  /** The tab that has made the last one. Releases up to 0.5.0 store none. */
+  readonly tab?: string | undefined;
 }
 
 export interface DeviceDocumentEntry extends SyncedDocument {
@@ -122,7 +124,9 @@ export interface DeviceWriteContext {
   readonly timeOf?: ((version: DeviceDocumentVersion) => number | undefined) | undefined;
   readonly user: string | undefined;
   readonly ms: number;
-  /** Differs between all tabs and devices. */
+  /** Names this tab until it closes. */
+  readonly tab?: string | undefined;
+  /** Differs between all writes of all devices. */
   readonly writer: string;
   /** See `SyncResponseFirstLine`. */
   readonly isTimed?: boolean | undefined;

@@ -39,7 +39,7 @@ export function applyOwnEdit(
     const former = writes.get(path);
     const start = former?.after === before ? former : { before, since: generationOf(parent!.rev) };
     writes.delete(path);
-    writes.set(path, { ...start, after, rev: made.rev });
+    writes.set(path, { ...start, after, rev: made.rev, tab: context.tab });
   }
   const facts: Partial<DeviceDocumentVersion> = {
     ...(ends.length > 0 && { ends }),

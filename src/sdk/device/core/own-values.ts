@@ -4,7 +4,8 @@
  *
  *     sides {at: Ann 1} and {at: Ben 1}      Ben writes `at` on Ann's side      his edit has both as parents, so one side is left
  *
- * Counters, sets and shared texts hold the changes of everybody, so their values are never a person's own.
+ * Counters, sets and shared texts hold the changes of everybody, so their values are never a person's own. Nor does a save replace
+ * the value of another tab: a form that has been open for a day would wipe out the words that the person has typed elsewhere since.
  */
 
 import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
@@ -25,13 +26,18 @@ import {
   listChangedFields,
   pathInside,
 } from './changed-fields.ts';
-import { type DeviceDocumentEntry, type DeviceWriteContext, deviceEntryLiveLeaves } from './document-entry.ts';
+import {
+  type DeviceDocumentEntry,
+  type DeviceDocumentVersion,
+  type DeviceWriteContext,
+  deviceEntryLiveLeaves,
+} from './document-entry.ts';
 import type { DraftSave } from './draft-saves.ts';
 
 /** The other sides that differ from `parent` only in values which this device wrote, and which the edit writes anew. */
 export function findOverwrittenSides(
   entry: DeviceDocumentEntry,
-  parent: SyncedRevision | undefined,
+  parent: DeviceDocumentVersion | undefined,
   changes: readonly ChangedField[],
   context: DeviceWriteContext,
 ): RevisionId[] {
@@ -44,6 +50,8 @@ export function findOverwrittenSides(
       const write = writes.get(path);
       if (write?.after !== hashOfFieldValue(value, context) || !changed.has(path) || isShared(path, context))
         return false;
+      // Two own sides may be the texts of two tabs, between which the person has to choose.
+      if (parent.isOwn && write.tab !== context.tab) return false;
       // Otherwise somebody else has written the same value since.
       const holders = descendantLeavesOf(graph, write.rev).map(({ revision }) => revision);
       return holders.includes(side.rev) && !holders.includes(parent.rev);
@@ -63,7 +71,7 @@ function hasSameHiddenState(a: SyncedRevision, b: SyncedRevision): boolean {
   return talliesOf(a) === talliesOf(b) && hasSameAttachments(a.attachments, b.attachments);
 }
 
-/** The body that the person saw, with the values that nobody but this device has written since, in fields that the save sets. */
+/** The body that the person saw, with the values that nobody but this tab has written since, in fields that the save sets. */
 export function seenWithOwnValues(
   entry: DeviceDocumentEntry,
   present: string,
@@ -83,6 +91,7 @@ export function seenWithOwnValues(
     const write = writes.get(path);
     if (!write || !set.has(path) || !entry.history.includes(write.rev) || generationOf(write.rev) <= generation)
       return false;
+    if (write.tab !== context.tab) return false;
     const [before] = values.get(path) ?? [value];
     const isUnbroken = write.since <= generation || write.before === hashOfFieldValue(before, context);
     return isUnbroken && write.after === hashOfFieldValue(value, context);

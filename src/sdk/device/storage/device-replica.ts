@@ -38,6 +38,7 @@ export interface DeviceReplicaOptions {
   readonly storage: DeviceStorage;
   readonly user: string | undefined;
   readonly database: string;
+  readonly tab: string;
   readonly resolver?: DeviceSyncMetadata['rule'];
   readonly upgradedBodyOf?: DeviceWriteContext['upgradedBodyOf'];
   readonly isOutOfTouch?: () => boolean;
@@ -51,6 +52,9 @@ type Decide = (pages: DeviceReplicaPageIndex, context: DeviceWriteContext) => De
 
 /** So many pages are parsed in a few milliseconds. */
 const limit = 8;
+
+/** Writes and pulls wait so long for one download of Yjs. On a bad line it may neither end nor fail. */
+const textRuleWaitMsMax = 5_000;
 
 /** Yjs is large, so a page loads it only for texts. */
 export const loadTextMergeRule = () => import('../../../core/document/text/text-merge-rule.ts');
@@ -70,6 +74,8 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
   readonly #runs = new FieldWriteIdAllocator(randomHex(16));
   readonly #saves = new Map<string, readonly RememberedSave[]>();
   #textRule: TextMergeFunctions | undefined;
+  /** The wait for a download of Yjs that has not ended. */
+  #textRuleWait: Promise<void> | undefined;
   #changed: string[] = [];
   /** Edits that only the memory has, because the browser has deleted the storage. */
   #rescued: readonly DeviceDocumentEntry[] = [];
@@ -163,19 +169,29 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
     });
   }
 
-  /** Loads Yjs if the rule needs it. While that fails, edits are stored as plain texts, and the nodes merge them. */
+  /** Loads Yjs if the rule needs it. While that fails or stalls, edits are stored as plain texts, and the nodes merge them. */
   async loadRule(ofDatabase = this.pages.facts.rule): Promise<void> {
     const { onFault, resolver = ofDatabase } = this.options;
-    if (!this.#textRule && resolver === 'text')
-      await loadTextMergeRule().then(({ textMergeFunctions }) => {
-        this.#textRule = textMergeFunctions;
-      }, onFault);
+    if (this.#textRule || resolver !== 'text') return;
+    this.#textRuleWait ??= new Promise((resolve) => {
+      const timer = setTimeout(resolve, textRuleWaitMsMax);
+      void loadTextMergeRule()
+        .then(({ textMergeFunctions }) => {
+          this.#textRule = textMergeFunctions;
+        }, onFault)
+        .finally(() => {
+          clearTimeout(timer);
+          this.#textRuleWait = undefined;
+          resolve();
+        });
+    });
+    await this.#textRuleWait;
   }
 
   /** @param told by a node, if the replica has not stored it yet */
   writeContext(told: Partial<DeviceSyncMetadata> = this.pages.facts): DeviceWriteContext {
     const { clockOffsetMs = 0, fields, isTimed } = told;
-    const { author, isOutOfTouch, resolver = told.rule, upgradedBodyOf, user } = this.options;
+    const { author, isOutOfTouch, resolver = told.rule, tab, upgradedBodyOf, user } = this.options;
     const rule = resolver === 'text' ? this.#textRule : resolver;
     return {
       digest: portableDigest128,
@@ -189,6 +205,7 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
       user: user ?? (author?.() || undefined),
       ms: Date.now(),
       writer: randomHex(8),
+      tab,
       runs: this.#runs,
       isTimed,
     };
@@ -202,6 +219,8 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
     do {
       while (this.#rescued.length > 0) if (await this.#attempt(rescue, 'durable')) this.#rescued = [];
     } while (!(await this.#attempt(decide, access)));
+    // A tab that does not sync would ask for Yjs only at its first write, when the network may be gone.
+    if (access === 'read') void this.loadRule();
   }
 
   /** False when there are more pages to read first. */
