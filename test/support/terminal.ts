@@ -17,7 +17,9 @@ export function openTerminal(cwd: string) {
   shell.stdout.setEncoding('utf8').on('data', (text) => {
     screen += text;
   });
-  shell.stdin.write(`exec 2>&1; trap 'echo "[failed: $BASH_COMMAND]"' ERR\n`);
+  // A node in the background makes the shell's output non-blocking. A socket is then full after some 300 single bytes of curl's
+  // progress meter, and curl fails. A pipe takes 64 KB.
+  shell.stdin.write(`exec > >(cat) 2>&1; trap 'echo "[failed: $BASH_COMMAND]"' ERR\n`);
 
   /** Gives what the terminal has shown until the commands have ended. */
   async function type(commands: string): Promise<string> {
