@@ -6,6 +6,7 @@
 import { randomUUID } from 'node:crypto';
 import { limits } from '../../core/config/config.ts';
 import { isJsonObject } from '../../core/document/json/json-values.ts';
+import { isEndOfSide } from '../../storage/database/admission/ends-of-sides.ts';
 import {
   describeErrorResponse,
   isFirewallRefusal,
@@ -49,7 +50,7 @@ export class HttpRevisionPusher {
     const results = new ReplicationWriteFailureCollector();
     let waiting: BulkRow[] = [];
     let bytes = 0;
-    for (const document of documents) {
+    for (const document of [...documents.filter((each) => !isEndOfSide(each)), ...documents.filter(isEndOfSide)]) {
       const attached = document.attachments.reduce((sum, one) => sum + sentLength(one), 0);
       // Inline, a content that a client of CouchDB sent compressed would lose its encoding and its digest.
       const isEncoded = this.takesMultipart && document.attachments.some((one) => one.gzip !== undefined);
@@ -68,16 +69,18 @@ export class HttpRevisionPusher {
       waiting = [];
       bytes = 0;
     }
-    if (waiting.length > 0) await this.#pushBulk(waiting, results, signal);
+    await this.#pushBulk(waiting, results, signal);
     return results.report(documents.length);
   }
 
   /** Halves a request that is refused or fails as a whole, until the refused document is alone. */
   async #pushBulk(
-    rows: readonly BulkRow[],
+    waiting: readonly BulkRow[],
     results: ReplicationWriteFailureCollector,
     signal: AbortSignal,
   ): Promise<void> {
+    const rows = waiting.filter(({ document }) => !results.holdsBack(document));
+    if (rows.length === 0) return;
     const body = bulkBody(rows, this.takesOrigins);
     const carries = body.byteLength > inlineBytesMax ? 'large' : undefined;
     const { document } = rows[0]!;
@@ -207,7 +210,7 @@ function readRows(
     if (matching.length === 0) throw malformedResponseError(`_bulk_docs could not write something: ${reason}`);
     for (const { document } of matching) results.rowFailed(document, error, reason);
   }
-  results.requireSomeSuccess(sent.length);
+  results.requireSomeSuccess(sent.filter(({ document }) => !isEndOfSide(document)).length);
 }
 
 async function writeInline(document: RevisionInTransit, signal: AbortSignal): Promise<Buffer> {

@@ -345,13 +345,13 @@ async function insertAll(
   } finally {
     await reading.allDone();
   }
-  const revisions = found.filter((revision) => revision !== undefined);
+  const revisions = found.flatMap((revision, at) => (revision && !results.holdsBack(documents[at]!) ? [revision] : []));
   if (revisions.length === 0) return [];
   const missing: RevisionInTransit[] = [];
   for (const outcome of await target.insert(revisions, { isCopy: author === undefined, isGathered, isMoved })) {
     if (outcome.kind !== 'failed') continue;
-    const { error, id } = outcome;
-    const matching = documents.filter((document) => document.id === id);
+    const { error, id, revision } = outcome;
+    const matching = documents.filter((each) => each.id === id && each.revision === (revision ?? each.revision));
     if (isDamagedDataError(error) || isDesignFunctionError(error.code)) {
       // Another node is about to restore this document, or its function must be corrected first. The other documents can
       // be written.

@@ -1,5 +1,6 @@
 /** Collects which documents the target of a replication refused or failed to write, for local and HTTP endpoints. */
 
+import { isEndOfSide } from '../../storage/database/admission/ends-of-sides.ts';
 import {
   DocumentTransferError,
   isPermanentDocumentError,
@@ -22,18 +23,28 @@ export class ReplicationWriteFailureCollector {
     this.#failed.push({ id, revision, reason });
   }
 
+  /** The end of a side must not go without the other revisions of its document. It is recorded with their reason. */
+  holdsBack(document: RevisionInTransit): boolean {
+    if (!isEndOfSide(document)) return false;
+    const [failed, refused] = [this.#failed, this.#refused].map((list) => list.find(({ id }) => id === document.id));
+    if (failed) this.fail(document, failed.reason);
+    else if (refused) this.refuse(document, refused.reason);
+    return Boolean(failed ?? refused);
+  }
+
   /** Records a target's error for one of several documents. */
   rowFailed(document: RevisionInTransit, error: string, reason: string): void {
     if (isPermanentDocumentError(error)) {
       this.refuse(document, reason);
     } else {
       this.fail(document, reason);
-      this.#rowsFailed += 1;
+      if (!isEndOfSide(document)) this.#rowsFailed += 1;
     }
   }
 
   /**
    * Called after the rows of one request.
+   * @param sent does not count the ends of sides, which fail with their documents
    * @throws ReplicationEndpointError when several documents were sent and all failed, because the target itself then has a problem
    */
   requireSomeSuccess(sent: number): void {

@@ -5,6 +5,7 @@ import { isJsonObject, type JsonObject } from '../../../core/document/json/json-
 import { failure, TercetError, toUnknownOutcomeError } from '../../../core/errors/errors.ts';
 import { BoundedTaskGroup } from '../../../core/runtime/bounded-concurrency.ts';
 import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
+import { isEndOfSide } from '../../../storage/database/admission/ends-of-sides.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { AttachmentEdit, DocumentEdit, ReplicatedRevision } from '../../../storage/database/model.ts';
 import { parseRevisionOrigin, withForeignOrigin } from '../../../storage/database/writing/foreign-origin.ts';
@@ -308,11 +309,13 @@ async function insert(
     const pause = yieldIfTimeSliceOver(exchange.tenant);
     if (pause !== undefined) await pause;
   }
-  if (revisions.length === 0) return failed;
+  const refused = new Set(failed.map(({ id }) => id));
+  const taken = revisions.filter((each) => !(refused.has(each.id) && isEndOfSide(each)));
+  if (taken.length === 0) return failed;
   const inserting =
     device === undefined
-      ? database.insert(revisions, exchange.writeOptions)
-      : insertDeviceRevisions(exchange, database, device, revisions);
+      ? database.insert(taken, exchange.writeOptions)
+      : insertDeviceRevisions(exchange, database, device, taken);
   return [...failed, ...(await inserting)];
 }
 

@@ -15,6 +15,7 @@ import type { MultiDocumentTransaction } from '../writing/transaction.ts';
 import { isRetryAfterValidation } from '../writing/validation-pending.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
 import type { DatabaseWriteOptions, DatabaseWritePath, LocalDocumentUpdate } from '../writing/write-path.ts';
+import { insertEndsLast, isEndOfSide } from './ends-of-sides.ts';
 import { ReplicatedWriteReviewer } from './replicated-write-reviewer.ts';
 import { StorageQuota, type StorageQuotaReservation } from './storage-quota.ts';
 import { validationInputForEdit, validationInputForReplicatedWrite } from './validation-input.ts';
@@ -84,6 +85,15 @@ export class WriteAdmissionControl {
   }
 
   insert(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
+    const insert = (some: readonly ReplicatedRevision[]) => this.#insertReviewed(some, options);
+    const author = revisions[0]?.author;
+    if (author === undefined || !revisions.some(isEndOfSide)) return insert(revisions);
+    const isGuarded = this.#database.hasValidation || this.#quotaFor(author) !== undefined;
+    const hasStub = ({ attachments }: ReplicatedRevision) => attachments.some(({ kind }) => kind === 'keep');
+    return insertEndsLast(revisions, (each) => isGuarded || hasStub(each), insert);
+  }
+
+  #insertReviewed(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
     const database = this.#database;
     const needsReview =
       database.hasValidation && database.resolver() !== 'last-write-wins' && revisions.some(({ author }) => author);
