@@ -222,25 +222,21 @@ describe('an edit whose attachment was replaced and compacted', () => {
     expect([await collect(remote.conflicts()), notes.sync.refused]).toEqual([[], []]);
   });
 
-  it.each(['at once', 'when the base is listed as lost'])(
-    'waits for the person when the node lacks its base too, and goes by a retry %s',
-    async (when) => {
-      const _attachments = { photo: { content_type: 'image/png', data: 'b2xk' } };
-      const storage = memoryStorage();
-      const { notes: forgetful, remote } = await scene({}, { storage: { ...storage, setFile: async () => {} } });
-      await forgetful.adopt([{ _id: 'a', _rev: '1-a', _attachments }], { unsent: false });
-      await forgetful.update('a', patch({ text: 'milk' }));
-      await forgetful.sent();
-      expect(forgetful.sync.refused).toMatchObject([{ error: 'missing_stub', document: { text: 'milk' } }]);
-      if (when !== 'at once')
-        await expect.poll(() => forgetful.sync.refused.map(({ error }) => error)).toEqual(['missing_stub', 'lost']);
-      await forgetful.retry(forgetful.sync.refused[0]!);
-      await forgetful.synced();
-      expect(await remote.get('a')).toMatchObject({ text: 'milk' });
-      // A lost base leaves the list with the first pull after the push, which shows that the node knows it.
-      await expect.poll(() => forgetful.sync.refused).toEqual([]);
-    },
-  );
+  it('stays refused while the node lacks its base too, and the person can write it without the file', async () => {
+    const _attachments = { photo: { content_type: 'image/png', data: 'b2xk' } };
+    const { notes, remote } = await scene({}, { storage: { ...memoryStorage(), setFile: async () => {} } });
+    await notes.adopt([{ _id: 'a', _rev: '1-a', _attachments }], { unsent: false });
+    await notes.update('a', patch({ text: 'milk' }));
+    await notes.sent();
+    await notes.retry(notes.sync.refused[0]!);
+    await notes.synced();
+    const refused = notes.sync.refused.find(({ error }) => error === 'missing_stub')!;
+    expect([refused.document, await idsIn(remote)]).toMatchObject([{ text: 'milk', _attachments: { photo: {} } }, []]);
+    await notes.update('a', (present) => ({ ...refused.document, _attachments: present?._attachments }));
+    await notes.dismiss(refused);
+    await notes.synced();
+    expect([await remote.get('a'), notes.sync.refused]).toMatchObject([{ text: 'milk' }, [{ error: 'lost' }]]);
+  });
 
   it('keeps the file in a retry, once its author has brought it back', async () => {
     const base = { _id: 'a', _rev: '1-a', _attachments: { photo: { content_type: 'image/png', data: btoa('old') } } };

@@ -19,8 +19,11 @@ import {
   generationOf,
   type RevisionId,
 } from '../../../core/document/graph/revision.ts';
-import type { RevisionGraph, RevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
-import { isLeafRevision } from '../../../core/document/graph/revision-graph.ts';
+import {
+  isLeafRevision,
+  type RevisionGraph,
+  type RevisionGraphNode,
+} from '../../../core/document/graph/revision-graph.ts';
 import { descendantLeavesOf, revisionPathOf } from '../../../core/document/graph/revision-path.ts';
 import type { FieldWriteIdAllocator } from '../../../core/document/merge/edit-field-versions.ts';
 import { wasMadeUnderFieldRules } from '../../../core/document/merge/field-rule-flags.ts';

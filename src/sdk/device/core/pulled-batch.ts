@@ -31,8 +31,12 @@ import {
 } from './document-entry.ts';
 import { setFormerTalliesApart } from './former-tallies.ts';
 import { reconcileLostRevisions } from './lost-revisions.ts';
-import type { DeviceReplicaChange, DeviceReplicaPageIndex, DeviceSyncMetadata } from './pages.ts';
-import { sequenceOfStoredEntry } from './pages.ts';
+import {
+  type DeviceReplicaChange,
+  type DeviceReplicaPageIndex,
+  type DeviceSyncMetadata,
+  sequenceOfStoredEntry,
+} from './pages.ts';
 import { completePartialEntry } from './partial-entries.ts';
 import { applyPulledDocument } from './pulled-documents.ts';
 import type { DocumentPushOffer } from './push-offers.ts';

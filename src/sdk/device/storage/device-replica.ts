@@ -23,8 +23,7 @@ import {
   type DeviceSyncMetadata,
 } from '../core/pages.ts';
 import { mergeDeviceDocumentEntries } from '../core/pulled-documents.ts';
-import type { RememberedSave, SaveCall } from '../core/repeated-saves.ts';
-import { applySaveCall } from '../core/repeated-saves.ts';
+import { applySaveCall, type RememberedSave, type SaveCall } from '../core/repeated-saves.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
 import {
   type DevicePageScanOptions,

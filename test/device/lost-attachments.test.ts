@@ -1,0 +1,86 @@
+/**
+ * The law: a file that a restore has taken comes back with its author's device, whatever another person has done meanwhile on a
+ * device that never fetched it. That person's edits are stored or listed.
+ */
+
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { memoryStorage } from '../../src/sdk/device/device.ts';
+import { collect } from '../client/scene.ts';
+import { sizeOfRun } from '../runner/cases.ts';
+import { LoneNode } from './lone-node.ts';
+import { type Note, patch } from './world.ts';
+
+type Phone = ReturnType<LoneNode['phone']>;
+
+const noNetwork = () => Promise.reject(new TypeError('no network'));
+
+async function retryAll({ notes }: Phone, error?: string): Promise<void> {
+  for (const refused of notes.sync.refused) if (refused.error === (error ?? refused.error)) await notes.retry(refused);
+}
+
+/** Anna has attached a photo after the backup, and Ben's device has seen that. Both devices are closed during the restore. */
+async function restoreBeforePhoto(world: LoneNode, settings: object, isInBackup: boolean) {
+  const storages = { anna: memoryStorage(), ben: memoryStorage() };
+  const session = async (
+    person: keyof typeof storages,
+    isOnline: boolean,
+    work?: (phone: Phone) => Promise<unknown>,
+  ) => {
+    const phone = world.phone('notes', { storage: storages[person] });
+    if (isOnline) await phone.notes.synced();
+    else phone.line.fetch = noNetwork;
+    await phone.notes.unsentEdits();
+    await work?.(phone);
+    if (isOnline) await phone.notes.synced();
+    const { refused } = phone.notes.sync;
+    await phone.device.close();
+    return refused;
+  };
+  const restore = async (docs: object[]) => {
+    await world.client.deleteDatabase('notes');
+    await world.client.createDatabase('notes', { strategy: 'multi-leader', ...settings });
+    await world.post('/notes/_bulk_docs', { new_edits: false, docs });
+  };
+  await restore([]);
+  await session('anna', true, ({ notes }) => notes.put({ _id: 'a', title: 'tea' }));
+  const backup = isInBackup ? await collect(world.client.database<Note>('notes').all()) : [];
+  await session('anna', true, async ({ notes }) => notes.attach((await notes.get('a'))!, 'photo', new Blob(['cat'])));
+  await session('ben', true);
+  await restore(backup);
+  return session;
+}
+
+it.each([{ resolver: 'keep' }, { resolver: 'merge' }, { fields: { n: 'counter' } }])(
+  "Anna's photo and Ben's edits outlast a restore, under %j",
+  async (settings) => {
+    const world = await LoneNode.withNotes({});
+    const calls = fc.array(fc.constantFrom('update', 'save', 'lost', 'missing_stub'), { maxLength: 3 });
+    const sessions = fc.array(fc.record({ isOnline: fc.boolean(), calls }), { minLength: 1, maxLength: 5 });
+    const property = fc.asyncProperty(fc.boolean(), sessions, async (isInBackup, story) => {
+      const session = await restoreBeforePhoto(world, settings, isInBackup);
+      const fields: string[] = [];
+      const newField = () => {
+        fields.push(`f${fields.length}`);
+        return { [fields.at(-1)!]: true };
+      };
+      for (const { calls, isOnline } of story)
+        await session('ben', isOnline, async (ben) => {
+          for (const call of calls) {
+            const [refused] = ben.notes.sync.refused;
+            if (call === 'update') await ben.notes.update('a', patch(newField()));
+            else if (call !== 'save') await retryAll(ben, call);
+            else if (refused) await ben.notes.save(refused.document, newField());
+          }
+        });
+      await session('ben', true);
+      await session('anna', true);
+      expect(await session('ben', true, retryAll)).toEqual([]);
+      const sides = await world.sidesOf<{ _rev: string; _attachments?: object }>('a');
+      expect(sides.flatMap(Object.keys)).toEqual(expect.arrayContaining([...fields, '_attachments']));
+      const { _rev } = sides.find(({ _attachments }) => _attachments)!;
+      expect(await (await world.fetch(`/notes/a/photo?rev=${_rev}`)).text()).toBe('cat');
+    });
+    await fc.assert(property, { numRuns: sizeOfRun(20, 200) });
+  },
+);
