@@ -48,6 +48,23 @@ describe('a real CouchDB', () => {
     },
   );
 
+  test('keeps its own side of a conflict while it refuses the merge', async ({ skip }) => {
+    skip(!isInstalled, reason);
+    const [here, there] = [`${runner.url}/merging`, `${asAdmin.url}/strict`];
+    const replicate = (source: string, target: string) =>
+      ok(runner.url, 'POST', '/_replicate', { source, target, doc_ids: ['a'] });
+    await ok(here, 'PUT', '?strategy=multi-leader&resolver=merge');
+    await ok(there, 'PUT', '');
+    const validate_doc_update = 'function (doc) { if (doc.text) throw { forbidden: "No texts." }; }';
+    await ok(there, 'PUT', '/_design/v', { validate_doc_update });
+    await ok(there, 'PUT', '/a', { title: 'tea' });
+    await ok(here, 'PUT', '/a', { _rev: (await ok(here, 'PUT', '/a', {})).rev, text: 'hot' });
+    await replicate(there, here);
+    await expect.poll(() => ok(here, 'GET', '/a')).toMatchObject({ text: 'hot', title: 'tea' });
+    expect(await replicate(here, there)).toMatchObject({ missing: { documents: [{ id: 'a' }] } });
+    expect(await ok(there, 'GET', '/a')).toMatchObject({ title: 'tea' });
+  });
+
   test('gives back what it got, and a document that it refuses is named', async ({ skip }) => {
     skip(!isInstalled, reason);
     const here = `${runner.url}/here`;

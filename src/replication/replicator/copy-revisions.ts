@@ -3,11 +3,13 @@
  * and a retry of missing documents takes them together.
  */
 
+import { isEndOfSide, withEndsLast } from '../../storage/database/admission/ends-of-sides.ts';
 import type { ReplicationJobStats } from './core/replicator-model.ts';
 import type { ReplicationEndpoints } from './create-endpoints.ts';
 import {
   fetchDocumentsWithRetries,
   type ReplicationDocumentRetryContext,
+  withoutHeldEnds,
   writeDocumentsWithRetries,
 } from './document-retries.ts';
 import {
@@ -43,12 +45,14 @@ export async function fetchLackingRevisions(lacking: RevisionsByDocumentId, cont
     documents.push(...chunk.documents);
     for (const document of chunk.documents) bytes += document.body.byteLength;
     if (bytes < batchBytesMax) continue;
-    counts.documentsWritten += (await writeDocumentsWithRetries(documents, context)).written;
-    documents = [];
+    // The revision on which the end of a side relies may come in a later chunk.
+    const early = documents.filter((each) => !isEndOfSide(each));
+    counts.documentsWritten += (await writeDocumentsWithRetries(early, context)).written;
+    documents = documents.filter(isEndOfSide);
     bytes = 0;
   }
   context.signal.throwIfAborted();
-  return { documents, ...counts };
+  return { documents: withoutHeldEnds(documents, context.skipReasons, context.onRefused), ...counts };
 }
 
 /** Copies what the target lacks of the rows. Each document gets one try, because the next retry will come. */
@@ -72,7 +76,8 @@ export async function copyChangeRowsAgain(
   } catch (error) {
     // An end that fails over all documents of a request counts as broken. Here all of them may well be bad ones.
     if (!(error instanceof ReplicationEndpointError && ['bad_reply', 'failed'].includes(error.error))) throw error;
-    for (const [id, revisions] of lacking) for (const revision of revisions) await copy(new Map([[id, [revision]]]));
+    const named = [...lacking].flatMap(([id, revisions]) => revisions.map((revision) => ({ id, revision })));
+    for (const { id, revision } of withEndsLast(named)) await copy(new Map([[id, [revision]]]));
   }
   return counts;
 }

@@ -11,6 +11,7 @@
 
 import type { Clock } from '../../core/runtime/ports.ts';
 import { sleepUnlessAborted } from '../../core/runtime/sleep.ts';
+import { FailedRevisions, withEndsLast } from '../../storage/database/admission/ends-of-sides.ts';
 import type {
   ReplicationEndpoint,
   RevisionInTransit,
@@ -27,7 +28,31 @@ export interface ReplicationDocumentRetryContext {
   readonly pauses: { readonly firstMs: number; readonly maxMs: number };
   readonly triesMax?: number;
   readonly onRefused: (refusal: RevisionSkippedByReplication) => void;
+  /** The reasons of the revisions that were skipped with this context. */
+  readonly skipReasons: FailedRevisions<string>;
   readonly signal: AbortSignal;
+}
+
+function skip(
+  refusal: RevisionSkippedByReplication,
+  { onRefused, skipReasons }: ReplicationDocumentRetryContext,
+): void {
+  const { id, reason, revision } = refusal;
+  skipReasons.add(refusal, reason);
+  onRefused({ id, revision, reason });
+}
+
+/** Leaves out the ends of sides that may rely on a revision with one of these reasons. */
+export function withoutHeldEnds(
+  documents: readonly RevisionInTransit[],
+  reasons: FailedRevisions<string>,
+  onHeld: (end: RevisionSkippedByReplication) => void,
+): RevisionInTransit[] {
+  return documents.filter((document) => {
+    const reason = reasons.causeFor(document);
+    if (reason !== undefined) onHeld({ id: document.id, revision: document.revision, reason });
+    return reason === undefined;
+  });
 }
 
 /** Writes all documents that can be written. Returns their number. */
@@ -35,24 +60,33 @@ export async function writeDocumentsWithRetries(
   documents: readonly RevisionInTransit[],
   retryContext: ReplicationDocumentRetryContext,
 ): Promise<{ readonly written: number }> {
-  const { target, onRefused, signal, triesMax = triesMaxDefault } = retryContext;
+  const { target, onRefused, signal, skipReasons, triesMax = triesMaxDefault } = retryContext;
   let written = 0;
   let requests = documents.length > 0 ? [documents] : [];
   for (let tries = 1; requests.length > 0; tries++) {
     const isLast = tries === triesMax;
     const failed: RevisionSkippedByReplication[] = [];
+    const failReasons = new FailedRevisions<string>();
     for (const request of requests) {
-      const report = await target.writeDocuments(request, signal);
+      const possible = withoutHeldEnds(request, skipReasons, onRefused);
+      const due = withoutHeldEnds(possible, failReasons, (end) => failed.push(end));
+      if (due.length === 0) continue;
+      const report = await target.writeDocuments(due, signal);
       signal.throwIfAborted();
-      for (const refusal of isLast ? [...report.refused, ...report.failed] : report.refused) onRefused(refusal);
-      if (!isLast) failed.push(...report.failed);
+      for (const refusal of isLast ? [...report.refused, ...report.failed] : report.refused)
+        skip(refusal, retryContext);
+      for (const failure of isLast ? [] : report.failed) {
+        failed.push(failure);
+        failReasons.add(failure, failure.reason);
+      }
       written += report.written;
     }
-    requests = [];
     if (failed.length > 0) await pauseBeforeRetry(tries, retryContext);
     // The documents are read again: a missing content may have belonged to a revision that was replaced in the meantime.
+    const again: RevisionInTransit[] = [];
     for await (const chunk of fetchDocumentsWithRetries(toRevisionsByDocument(failed), retryContext))
-      requests.push(...chunk.documents.map((document) => [document]));
+      again.push(...chunk.documents);
+    requests = withEndsLast(again).map((document) => [document]);
   }
   return { written };
 }
@@ -62,7 +96,7 @@ export async function* fetchDocumentsWithRetries(
   wanted: RevisionsByDocumentId,
   retryContext: ReplicationDocumentRetryContext,
 ): AsyncIterable<{ readonly documents: readonly RevisionInTransit[]; readonly refused: number }> {
-  const { source, onRefused, signal, triesMax = triesMaxDefault } = retryContext;
+  const { source, signal, triesMax = triesMaxDefault } = retryContext;
   let requests = wanted.size > 0 ? [wanted] : [];
   for (let tries = 1; requests.length > 0; tries++) {
     const isLast = tries === triesMax;
@@ -71,7 +105,7 @@ export async function* fetchDocumentsWithRetries(
       for await (const chunk of source.fetchDocuments(request, signal)) {
         signal.throwIfAborted();
         const skipped = isLast ? [...chunk.refused, ...chunk.failed] : chunk.refused;
-        for (const refusal of skipped) onRefused(refusal);
+        for (const refusal of skipped) skip(refusal, retryContext);
         if (!isLast) failed.push(...chunk.failed);
         yield { documents: chunk.documents, refused: skipped.length };
       }

@@ -40,6 +40,8 @@ export class HttpRevisionPusher {
   takesMultipart = true;
   /** Whether the target merges by field; see database/writing/foreign-origin.ts. */
   takesOrigins = false;
+  /** CouchDB takes the end of a side although it refuses the merge beside it, so it gets ends in a later request. */
+  holdsEndsBack = false;
   readonly #client: ReplicatorHttpClient;
 
   constructor(client: ReplicatorHttpClient) {
@@ -48,9 +50,19 @@ export class HttpRevisionPusher {
 
   async push(documents: readonly RevisionInTransit[], signal: AbortSignal): Promise<ReplicationTargetWriteReport> {
     const results = new ReplicationWriteFailureCollector();
+    const rounds = [documents.filter((each) => !isEndOfSide(each)), documents.filter(isEndOfSide)];
+    for (const round of this.holdsEndsBack ? [rounds.flat()] : rounds) await this.#pushRound(round, results, signal);
+    return results.report(documents.length);
+  }
+
+  async #pushRound(
+    documents: readonly RevisionInTransit[],
+    results: ReplicationWriteFailureCollector,
+    signal: AbortSignal,
+  ): Promise<void> {
     let waiting: BulkRow[] = [];
     let bytes = 0;
-    for (const document of [...documents.filter((each) => !isEndOfSide(each)), ...documents.filter(isEndOfSide)]) {
+    for (const document of documents) {
       const attached = document.attachments.reduce((sum, one) => sum + sentLength(one), 0);
       // Inline, a content that a client of CouchDB sent compressed would lose its encoding and its digest.
       const isEncoded = this.takesMultipart && document.attachments.some((one) => one.gzip !== undefined);
@@ -70,7 +82,6 @@ export class HttpRevisionPusher {
       bytes = 0;
     }
     await this.#pushBulk(waiting, results, signal);
-    return results.report(documents.length);
   }
 
   /** Halves a request that is refused or fails as a whole, until the refused document is alone. */

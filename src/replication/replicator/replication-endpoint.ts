@@ -99,6 +99,8 @@ export interface RevisionSkippedByReplication {
   readonly id: string;
   readonly revision: string;
   readonly reason: string;
+  /** Known only for a revision that was read. */
+  readonly deleted?: true;
 }
 
 export interface ReplicationTargetWriteReport {

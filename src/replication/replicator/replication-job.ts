@@ -2,6 +2,7 @@
 
 import type { RandomSource } from '../../core/runtime/ports.ts';
 import { TimerGroup } from '../../core/runtime/timer-group.ts';
+import { FailedRevisions } from '../../storage/database/admission/ends-of-sides.ts';
 import { compareChangeRows, copyChangeRowsAgain, fetchLackingRevisions } from './copy-revisions.ts';
 import type { ReplicationCheckpoint } from './core/checkpoint.ts';
 import type { MissingDocuments } from './core/missing-documents.ts';
@@ -334,6 +335,7 @@ export class ReplicationJob {
       clock,
       onRefused,
       pauses: replicator.backOff,
+      skipReasons: new FailedRevisions(),
       signal,
     };
     return { context, skipped };

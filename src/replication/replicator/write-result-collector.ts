@@ -1,6 +1,6 @@
 /** Collects which documents the target of a replication refused or failed to write, for local and HTTP endpoints. */
 
-import { isEndOfSide } from '../../storage/database/admission/ends-of-sides.ts';
+import { FailedRevisions, isEndOfSide } from '../../storage/database/admission/ends-of-sides.ts';
 import {
   DocumentTransferError,
   isPermanentDocumentError,
@@ -10,26 +10,35 @@ import {
   type RevisionSkippedByReplication,
 } from './replication-endpoint.ts';
 
+interface Failure {
+  readonly kind: 'refused' | 'failed';
+  readonly reason: string;
+}
+
 export class ReplicationWriteFailureCollector {
-  readonly #refused: RevisionSkippedByReplication[] = [];
-  readonly #failed: RevisionSkippedByReplication[] = [];
+  readonly #failures = new Map<RevisionInTransit, Failure>();
+  readonly #causes = new FailedRevisions<Failure>();
   #rowsFailed = 0;
 
-  refuse({ id, revision }: RevisionInTransit, reason: string): void {
-    this.#refused.push({ id, revision, reason });
+  refuse(document: RevisionInTransit, reason: string): void {
+    this.#record(document, { kind: 'refused', reason });
   }
 
-  fail({ id, revision }: RevisionInTransit, reason: string): void {
-    this.#failed.push({ id, revision, reason });
+  fail(document: RevisionInTransit, reason: string): void {
+    this.#record(document, { kind: 'failed', reason });
   }
 
-  /** The end of a side must not go without the other revisions of its document. It is recorded with their reason. */
+  /** Whether this is the end of a side that may rely on a revision which has failed. It then gets the same failure. */
   holdsBack(document: RevisionInTransit): boolean {
-    if (!isEndOfSide(document)) return false;
-    const [failed, refused] = [this.#failed, this.#refused].map((list) => list.find(({ id }) => id === document.id));
-    if (failed) this.fail(document, failed.reason);
-    else if (refused) this.refuse(document, refused.reason);
-    return Boolean(failed ?? refused);
+    const cause = this.#causes.causeFor(document);
+    if (cause) this.#record(document, cause);
+    return cause !== undefined;
+  }
+
+  /** Several errors may stand for all revisions of a document. Each revision counts once, and is tried again if one error may pass. */
+  #record(document: RevisionInTransit, failure: Failure): void {
+    if (this.#failures.get(document)?.kind !== 'failed') this.#failures.set(document, failure);
+    this.#causes.add(document, failure);
   }
 
   /** Records a target's error for one of several documents. */
@@ -52,7 +61,7 @@ export class ReplicationWriteFailureCollector {
       throw new ReplicationEndpointError(
         'transient',
         'failed',
-        `the target writes nothing: ${this.#failed[0]?.reason}`,
+        `the target writes nothing: ${this.report(sent).failed[0]?.reason}`,
       );
     this.#rowsFailed = 0;
   }
@@ -72,7 +81,9 @@ export class ReplicationWriteFailureCollector {
   }
 
   report(documents: number): ReplicationTargetWriteReport {
-    const written = documents - this.#refused.length - this.#failed.length;
-    return { written, refused: this.#refused, failed: this.#failed };
+    const skipped: Record<Failure['kind'], RevisionSkippedByReplication[]> = { refused: [], failed: [] };
+    for (const [{ deleted, id, revision }, { kind, reason }] of this.#failures)
+      skipped[kind].push({ id, revision, reason, ...(deleted && { deleted }) });
+    return { written: documents - this.#failures.size, ...skipped };
   }
 }

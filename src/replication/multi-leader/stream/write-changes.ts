@@ -10,6 +10,7 @@ import type { FeedPosition } from '../../../core/replication/feed-position.ts';
 import type { MultiLeaderRevisionCounts } from '../../../core/replication/stream-progress.ts';
 import { forEachConcurrently } from '../../../core/runtime/bounded-concurrency.ts';
 import { runInTimeSlices } from '../../../core/runtime/time-slices.ts';
+import { FailedRevisions } from '../../../storage/database/admission/ends-of-sides.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { RevisionWithHistory } from '../../../storage/database/reading/full-revisions.ts';
 import {
@@ -60,6 +61,7 @@ export async function applyChangeBatch(options: ChangeBatchApplyOptions): Promis
     clock,
     signal,
     pauses,
+    skipReasons: new FailedRevisions(),
     source: { fetchDocuments: (wanted) => fetchRevisionsFromPeer(options, batch.reach.end, wanted) },
     target: {
       writeDocuments: (documents) =>

@@ -4,6 +4,7 @@
  * device's own would look like a conflict: the entry then becomes stale, and waits for the full history.
  */
 
+import type { AttachmentStub } from '../../../core/document/document.ts';
 import { revisionWithAncestors } from '../../../core/document/graph/ancestors.ts';
 import { purgeLeafRevisions } from '../../../core/document/graph/graph-trimming.ts';
 import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
@@ -26,6 +27,7 @@ import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,
   type DeviceWriteContext,
+  deviceEntryLiveLeaves,
   findRevisionInDeviceEntry,
   hasUnsentRevisions,
   presentRevisionOf,
@@ -58,12 +60,28 @@ export function applyPulledDocument(
     ...entry,
     versions: joinedVersions(entry, pulled, theirs, context),
     unsent: entry.unsent?.filter((revision) => !isThere(revision)),
-    refused: entry.refused?.filter(({ rev }) => !findRevisionGraphNode(theirs, rev)),
+    refused: entry.refused
+      ?.filter(({ rev }) => !findRevisionGraphNode(theirs, rev))
+      .map((edit) => withReturnedAttachments(edit, pulled)),
     isStale: cut ? entry.isStale : undefined,
   };
   const known = replaceDeviceEntryGraph(next, purgeLeafRevisions(joined, outOfReach));
   const isOver = known.sides < 2 && pulled.sides < 2 && unknownThere.length === 0 && !hasUnsentRevisions(known);
   return resolveDeviceConflict(isOver ? { ...known, isParty: undefined } : known, context);
+}
+
+/** A refused edit goes without the attachments that nobody had. Once the node shows one again, a retry must not delete it. */
+function withReturnedAttachments(refused: RefusedDocumentVersion, pulled: SyncedDocument): RefusedDocumentVersion {
+  const { attachments = [], formerAttachments } = refused;
+  if (!formerAttachments) return refused;
+  const shown = new Set(
+    deviceEntryLiveLeaves(pulled)
+      .flatMap((side) => side.attachments ?? [])
+      .map(({ blob }) => blob),
+  );
+  const presentOf = (stub: AttachmentStub) =>
+    shown.has(stub.blob) ? stub : attachments.filter(({ name }) => name === stub.name);
+  return { ...refused, attachments: formerAttachments.flatMap(presentOf) };
 }
 
 /** The generations that the node has forgotten. An old leaf that it does not name is among the winner's ancestors. */

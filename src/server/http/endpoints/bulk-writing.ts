@@ -309,6 +309,7 @@ async function insert(
     const pause = yieldIfTimeSliceOver(exchange.tenant);
     if (pause !== undefined) await pause;
   }
+  // These failures name no revision, so each also answers for the ends of its document's sides.
   const refused = new Set(failed.map(({ id }) => id));
   const taken = revisions.filter((each) => !(refused.has(each.id) && isEndOfSide(each)));
   if (taken.length === 0) return failed;
