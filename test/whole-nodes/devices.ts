@@ -37,7 +37,8 @@ function openReplica(world: World, random: SeededRandom, person: Person, databas
   const file = random.fork(`storage of ${person}`).chance(0.3) ? new sqlite.Database() : undefined;
   const storage = file ? sqliteStorage(file) : memoryStorage();
   const options = { credentials: credentialsOf(person), fetch: traffic.fetch, storage };
-  const device = openDevice(world.cluster.balancers(random), options);
+  const addresses = world.cluster.balancers(random);
+  const device = openDevice(addresses, options);
   const replica = device.database(database.name, part && { selector: part.selector });
   const writes: Write[] = [];
   const beforeFirstSync: Write[] = [];
@@ -97,5 +98,11 @@ function openReplica(world: World, random: SeededRandom, person: Person, databas
     const unsubscribe = replica.subscribe(endIfSent);
     endIfSent();
   };
-  return { replica, begin, expectSynced, traffic };
+  const openTab = ({ syncs }: { readonly syncs: boolean }) => {
+    const send = syncs ? timedFetch : () => Promise.reject(new TypeError('fetch failed'));
+    const tab = openDevice(addresses, { ...options, fetch: send });
+    world.endings.close.unshift(() => tab.close());
+    return tab;
+  };
+  return { replica, begin, expectSynced, openTab, traffic };
 }

@@ -42,6 +42,7 @@ const plans = {
   threeNodes: `147 ${edits} delete:1+2500`,
   readers: `28 query:1+0 poll-feed:1+0 ${edits}`,
   device: `28 type-title:1+0 ${edits}`,
+  tabs: '28 two-tabs:1+0 two-tabs:2+2500',
   fields: `147 edit-fields:9+0 cut:4+2500 ${repeated('edit-fields', 12, 100)}`,
   purges: `28 ${edits} purge:1+2500 purge:2+0 purge:3+0`,
   replications: '28 replicate:1+0 replicate:2+0 replicate:3+0',
@@ -62,6 +63,11 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
       name: 'conflict-overwrites',
       plan: plans.singleLeader,
       plant: changingEdits(({ id }, batch) => ({ base: batch.liveWinner(id) })),
+    },
+    {
+      name: 'tabs-count-as-one',
+      plan: plans.tabs,
+      plant: replacing(DeviceReplica, 'writeContext', ({ real }, told) => ({ ...real(told), tab: 'any' })),
     },
     {
       name: 'last-write-loses',
