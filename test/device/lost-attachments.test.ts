@@ -6,7 +6,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { memoryStorage } from '../../src/sdk/device/device.ts';
-import { collect } from '../client/scene.ts';
+import { collect, upTo } from '../client/scene.ts';
 import { sizeOfRun } from '../runner/cases.ts';
 import { LoneNode } from './lone-node.ts';
 import { type Note, patch } from './world.ts';
@@ -19,8 +19,8 @@ async function retryAll({ notes }: Phone, error?: string): Promise<void> {
   for (const refused of notes.sync.refused) if (refused.error === (error ?? refused.error)) await notes.retry(refused);
 }
 
-/** Anna has attached a photo after the backup, and Ben's device has seen that. Both devices are closed during the restore. */
-async function restoreBeforePhoto(world: LoneNode, settings: object, isInBackup: boolean) {
+/** Anna has attached a photo after the backup, and Ben's device has seen that. A device is open only during a session. */
+async function sharePhoto(world: LoneNode, settings: object) {
   const storages = { anna: memoryStorage(), ben: memoryStorage() };
   const session = async (
     person: keyof typeof storages,
@@ -42,13 +42,13 @@ async function restoreBeforePhoto(world: LoneNode, settings: object, isInBackup:
     await world.client.createDatabase('notes', { strategy: 'multi-leader', ...settings });
     await world.post('/notes/_bulk_docs', { new_edits: false, docs });
   };
+  const remote = world.client.database<Note>('notes');
   await restore([]);
   await session('anna', true, ({ notes }) => notes.put({ _id: 'a', title: 'tea' }));
-  const backup = isInBackup ? await collect(world.client.database<Note>('notes').all()) : [];
+  const backup = await collect(remote.all());
   await session('anna', true, async ({ notes }) => notes.attach((await notes.get('a'))!, 'photo', new Blob(['cat'])));
   await session('ben', true);
-  await restore(backup);
-  return session;
+  return { backup, remote, restore, session };
 }
 
 it.each([{ resolver: 'keep' }, { resolver: 'merge' }, { fields: { n: 'counter' } }])(
@@ -58,7 +58,8 @@ it.each([{ resolver: 'keep' }, { resolver: 'merge' }, { fields: { n: 'counter' }
     const calls = fc.array(fc.constantFrom('update', 'save', 'lost', 'missing_stub'), { maxLength: 3 });
     const sessions = fc.array(fc.record({ isOnline: fc.boolean(), calls }), { minLength: 1, maxLength: 5 });
     const property = fc.asyncProperty(fc.boolean(), sessions, async (isInBackup, story) => {
-      const session = await restoreBeforePhoto(world, settings, isInBackup);
+      const { backup, restore, session } = await sharePhoto(world, settings);
+      await restore(isInBackup ? backup : []);
       const fields: string[] = [];
       const newField = () => {
         fields.push(`f${fields.length}`);
@@ -84,3 +85,48 @@ it.each([{ resolver: 'keep' }, { resolver: 'merge' }, { fields: { n: 'counter' }
     await fc.assert(property, { numRuns: sizeOfRun(20, 200) });
   },
 );
+
+it.each([
+  ['unsent', false],
+  ['lost', true],
+])('Ben can give the photo up, and his %s edit keeps his own file and all counts', async (_, isOnline) => {
+  const world = await LoneNode.withNotes({});
+  const { backup, remote, restore, session } = await sharePhoto(world, { fields: { n: 'counter' } });
+  await session('ben', isOnline, async ({ notes }) => {
+    await notes.update('a', patch({ n: 1 }));
+    await notes.attach((await notes.get('a'))!, 'receipt', new Blob(['paid']));
+  });
+  await restore(backup);
+  await remote.update('a', patch({ n: 10 }));
+  const refused = (await session('ben', true, retryAll)).find(({ document }) => document._attachments?.receipt)!;
+  expect(refused).toMatchObject({ error: 'missing_stub', document: { _attachments: { photo: {} } } });
+  await session('ben', true, ({ notes }) => notes.retry(refused, { withoutMissingAttachments: true }));
+  const sides = await world.sidesOf<Note & { _attachments?: object }>('a');
+  expect(sides.map(({ _attachments = {}, n }) => [n, Object.keys(_attachments)])).toEqual([[11, ['receipt']]]);
+});
+
+it('a retry waits for no file from a history that the node has forgotten', async () => {
+  const world = await LoneNode.withNotes({});
+  const { remote, session } = await sharePhoto(world, {});
+  await session('ben', false, ({ notes }) => notes.update('a', patch({ text: 'milk' })));
+  await remote.attach((await remote.get('a'))!, 'photo', new Blob(['dog']));
+  for (const n of upTo(1_100)) await remote.update('a', patch({ n }));
+  await world.node.databases.get('notes').compact();
+  expect(await session('ben', true, retryAll)).toEqual([]);
+  expect(await world.sidesOf('a')).toContainEqual(expect.objectContaining({ text: 'milk' }));
+});
+
+it('the retry of an undo keeps a photo that has come back since its refusal', async () => {
+  const world = await LoneNode.withNotes({});
+  const { remote, session } = await sharePhoto(world, { resolver: 'last-write-wins' });
+  await session('ben', true, async ({ notes }) => {
+    const seen = (await notes.get('a'))!;
+    await notes.remove(seen);
+    await notes.synced();
+    await world.node.databases.get('notes').compact();
+    await notes.save(seen, { text: 'milk' });
+  });
+  await remote.attach(await remote.put({ _id: 'a' }), 'photo', new Blob(['cat']));
+  await session('ben', true, retryAll);
+  expect(await world.sidesOf('a')).toMatchObject([{ text: 'milk', _attachments: { photo: { length: 3 } } }]);
+});

@@ -222,22 +222,6 @@ describe('an edit whose attachment was replaced and compacted', () => {
     expect([await collect(remote.conflicts()), notes.sync.refused]).toEqual([[], []]);
   });
 
-  it('stays refused while the node lacks its base too, and the person can write it without the file', async () => {
-    const _attachments = { photo: { content_type: 'image/png', data: 'b2xk' } };
-    const { notes, remote } = await scene({}, { storage: { ...memoryStorage(), setFile: async () => {} } });
-    await notes.adopt([{ _id: 'a', _rev: '1-a', _attachments }], { unsent: false });
-    await notes.update('a', patch({ text: 'milk' }));
-    await notes.sent();
-    await notes.retry(notes.sync.refused[0]!);
-    await notes.synced();
-    const refused = notes.sync.refused.find(({ error }) => error === 'missing_stub')!;
-    expect([refused.document, await idsIn(remote)]).toMatchObject([{ text: 'milk', _attachments: { photo: {} } }, []]);
-    await notes.update('a', (present) => ({ ...refused.document, _attachments: present?._attachments }));
-    await notes.dismiss(refused);
-    await notes.synced();
-    expect([await remote.get('a'), notes.sync.refused]).toMatchObject([{ text: 'milk' }, [{ error: 'lost' }]]);
-  });
-
   it('keeps the file in a retry, once its author has brought it back', async () => {
     const base = { _id: 'a', _rev: '1-a', _attachments: { photo: { content_type: 'image/png', data: btoa('old') } } };
     const { name, notes, remote } = await scene({}, { storage: { ...memoryStorage(), setFile: async () => {} } });

@@ -71,6 +71,8 @@ export interface RefusedDocumentVersion extends DeviceDocumentVersion {
   readonly history?: string;
   /** Only if a new edit of `base` would not tell all its writes: it and its first parents after `base`, from which a retry goes on. */
   readonly path?: readonly RevisionId[] | undefined;
+  /** The names of the attachments that neither the device nor the node had at the refusal, and that may come back. */
+  readonly missingAttachments?: readonly string[] | undefined;
   /** Those of the revision, if the device has since replaced some that nobody has. */
   readonly formerAttachments?: SyncedRevision['attachments'];
 }

@@ -18,7 +18,7 @@ export function retryRefusedEdit(
   const refused = entry.refused?.find((each) => each.rev === rev);
   if (!refused) return entry;
   const rest = dismissRefusedEdit(entry, rev);
-  const { base, history, path, ...version } = refused;
+  const { base, history, missingAttachments: _, path, ...version } = refused;
   // A lost revision keeps its id, so several devices can bring it back without a conflict.
   if (history) {
     const versions = [{ ...version, isOwn: true, isLost: true }];
@@ -32,6 +32,17 @@ export function retryRefusedEdit(
       ? applyDeviceEdit(reinstateRefusedEdit(rest, refused), { ...refused, parents: [rev] }, context)
       : applyDeviceEdit(rest, { ...refused, parents }, context);
   return resolveDeviceConflict(again.entry, context);
+}
+
+/** Takes the attachments for which a refused edit waits out of it. A lost revision cannot keep its id then, so it becomes an edit. */
+export function dropMissingAttachments(entry: DeviceDocumentEntry, rev: RevisionId): DeviceDocumentEntry {
+  const refused = entry.refused?.map((each) => {
+    const { attachments, history: _, missingAttachments, ...edit } = each;
+    if (each.rev !== rev || !missingAttachments?.length) return each;
+    const kept = attachments?.filter(({ name }) => !missingAttachments.includes(name));
+    return { formerAttachments: attachments, ...edit, attachments: kept };
+  });
+  return { ...entry, refused };
 }
 
 /** A node refuses an edit from before the history that it keeps of a deleted document, so such an edit follows the deletion. */

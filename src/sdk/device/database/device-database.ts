@@ -8,7 +8,7 @@ import { abortableSleep } from '../../client/requests/waiting.ts';
 import type { Call } from '../../client/types/client-types.ts';
 import { findDescendantLeaf, findRevisionInDeviceEntry, hasUnsentRevisions } from '../core/document-entry.ts';
 import { discardUnsentRevisions, dismissRefusedEdit } from '../core/push-offers.ts';
-import { retryRefusedEdit } from '../core/retry-refused.ts';
+import { dropMissingAttachments, retryRefusedEdit } from '../core/retry-refused.ts';
 import { browserGlobals } from '../ports/browser.ts';
 import type { DeviceDatabase, SyncStatus } from '../ports/device-types.ts';
 import type { DeviceSyncContext } from '../sync/sync-link.ts';
@@ -187,11 +187,14 @@ export function createDeviceDatabase<Body extends object>(
       );
     },
 
-    async retry(refused) {
+    async retry(refused, options?: { readonly withoutMissingAttachments?: boolean }) {
       database.checkNotDisposed();
       const { id, rev } = checkRefusedEditArgument(refused);
       await storeInCallOrder((replica) =>
-        replica.changeEntry(id, (entry, context) => ({ entry: retryRefusedEdit(entry, rev as RevisionId, context) })),
+        replica.changeEntry(id, (entry, context) => {
+          const before = options?.withoutMissingAttachments ? dropMissingAttachments(entry, rev as RevisionId) : entry;
+          return { entry: retryRefusedEdit(before, rev as RevisionId, context) };
+        }),
       );
     },
 

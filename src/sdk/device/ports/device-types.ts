@@ -263,6 +263,8 @@ export interface DeviceDatabase<Body extends object> extends ClientCallsOnDevice
   move(id: Id, target: Pick<DeviceDatabase<Body>, 'key' | 'name' | 'sync'>, options?: Call): Promise<void>;
   /** Forgets a refused edit. */
   dismiss(refused: Refused<Body>): Promise<void>;
+  /** With `withoutMissingAttachments`, an edit that has got `missing_stub` deletes the files for which it waits. */
+  retry(refused: Refused<Body>, options: { readonly withoutMissingAttachments?: boolean }): Promise<void>;
   /** Sends a refused edit again. A lost version goes as the same revision, if this person may write it. */
   retry(refused: Refused<Body>): Promise<void>;
   /** Takes over revisions of another replica with their history, by default as unsent. A repeat changes nothing. */

@@ -8,10 +8,12 @@
 
 import type { AttachmentStub } from '../../../core/document/document.ts';
 import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
+import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import { undefinedIfNotFound } from '../../client/client-errors.ts';
 import { readAttachmentDownload } from '../../client/documents/attachment-transfers.ts';
 import { attachmentUrlPath } from '../../client/requests/url-paths.ts';
 import type { DeviceDocumentEntry, DeviceEntryChange, RefusedDocumentVersion } from '../core/document-entry.ts';
+import { lastStemmedGeneration } from '../core/pulled-documents.ts';
 import { applyPushRefusal, type DocumentPushOffer, type PushRefusal } from '../core/push-offers.ts';
 import { retryRefusedEdit } from '../core/retry-refused.ts';
 import { loadAttachmentContent } from './attachment-contents.ts';
@@ -35,23 +37,24 @@ export async function recoverFromLostAttachments(
   if (lost.size === 0) return (entry) => applyPushRefusal(entry, offer, refusal);
   const offeredIn = ({ refused = [] }: DeviceDocumentEntry) => refused.filter(({ rev }) => unsent.includes(rev));
   const present = replica.pages.entry(id);
-  const bases = offeredIn(applyPushRefusal(present, offer, refusal)).flatMap(({ base }) => base ?? []);
+  const afterRefusal = applyPushRefusal(present, offer, refusal);
+  const bases = offeredIn(afterRefusal).flatMap(({ base }) => base ?? []);
   const asked = [...new Set([...bases, ...present.versions.map(({ rev }) => rev)])];
-  const diff: Record<string, { missing?: RevisionId[] }> = await nodes.json(`${path}/_revs_diff`, {
-    body: { [id]: asked },
-    url,
-    signal,
-  });
-  const atNode = new Set(asked.filter((revision) => !diff[id]?.missing?.includes(revision)));
+  const request = { body: { [id]: asked }, url, signal };
+  const diff: Record<string, { missing?: RevisionId[] }> = await nodes.json(`${path}/_revs_diff`, request);
+  const stemmed = afterRefusal.history ? lastStemmedGeneration(parseRevisionHistory(afterRefusal.history)) : 0;
+  const atNode = new Set(asked.filter((rev) => generationOf(rev) <= stemmed || !diff[id]?.missing?.includes(rev)));
   const replace = (stub: AttachmentStub) => (lost.has(keyOf(stub)) ? (lost.get(keyOf(stub)) ?? []) : stub);
 
   return (before, context) => {
     let entry = applyPushRefusal(before, offer, refusal);
     for (const edit of offeredIn(entry)) {
       const plan = planRecovery(present, edit, lost, atNode);
-      if (plan === 'list_whole') continue;
       const { attachments, ms = context.ms, rev } = edit;
-      const changed = { formerAttachments: attachments, ...edit, attachments: attachments?.flatMap(replace) };
+      const changed =
+        plan === 'list_whole'
+          ? { ...edit, missingAttachments: attachments?.flatMap((stub) => (lost.has(keyOf(stub)) ? stub.name : [])) }
+          : { formerAttachments: attachments, ...edit, attachments: attachments?.flatMap(replace) };
       entry = { ...entry, refused: entry.refused?.map((each) => (each.rev === rev ? changed : each)) };
       // The edit keeps its time. Otherwise it would win against all that others have written since.
       if (plan === 'send_changed') entry = retryRefusedEdit(entry, rev, { ...context, ms });
@@ -70,7 +73,7 @@ export async function recoverFromLostAttachments(
  * | creates the document, or was meant to undo the file's deletion  | `list_changed` | stores it without the lost attachments   |
  * | is any other one                                                | `send_changed` | is needless                              |
  *
- * @param atNode those of the entry's versions and of the edit's base that the node knows
+ * @param atNode those of the entry's versions and of the edit's base that the node knows, or has forgotten for their age
  */
 function planRecovery(
   { beforeDeletion, versions }: DeviceDocumentEntry,
