@@ -1,10 +1,14 @@
 /** Makes an edit that a node has refused or lost unsent again in the browser replica, for the device's `retry`. */
 
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
-import { findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
-import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
+import {
+  findRevisionGraphNode,
+  type RevisionGraph,
+  unionRevisionGraphs,
+} from '../../../core/document/graph/revision-graph.ts';
+import { formatRevisionHistory, parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
-import type { DeviceDocumentEntry, DeviceWriteContext } from './document-entry.ts';
+import type { DeviceDocumentEntry, DeviceWriteContext, RefusedDocumentVersion } from './document-entry.ts';
 import { applyDeviceEdit, parentRevisionsForEdit } from './edits.ts';
 import { setFormerTalliesApart } from './former-tallies.ts';
 import { mergeDeviceDocumentEntries, reinstateRefusedEdit } from './pulled-documents.ts';
@@ -34,15 +38,30 @@ export function retryRefusedEdit(
   return resolveDeviceConflict(again.entry, context);
 }
 
-/** Takes the attachments for which a refused edit waits out of it. A lost revision cannot keep its id then, so it becomes an edit. */
-export function dropMissingAttachments(entry: DeviceDocumentEntry, rev: RevisionId): DeviceDocumentEntry {
-  const refused = entry.refused?.map((each) => {
-    const { attachments, history: _, missingAttachments, ...edit } = each;
-    if (each.rev !== rev || !missingAttachments?.length) return each;
-    const kept = attachments?.filter(({ name }) => !missingAttachments.includes(name));
-    return { formerAttachments: attachments, ...edit, attachments: kept };
-  });
-  return { ...entry, refused };
+/** Goes on without the attachments for which the edit waits. A lost revision cannot keep its id then, so it becomes an edit. */
+export function retryWithoutMissingAttachments(
+  entry: DeviceDocumentEntry,
+  rev: RevisionId,
+  context: DeviceWriteContext,
+): DeviceDocumentEntry {
+  const { refused: all = [] } = entry;
+  const waiting = all.find((each) => each.rev === rev);
+  if (!waiting?.missingAttachments?.length) return retryRefusedEdit(entry, rev, context);
+  const { attachments, history: _, missingAttachments, ...rest } = waiting;
+  const kept = attachments?.filter(({ name }) => !missingAttachments.includes(name));
+  const edit = { formerAttachments: attachments, ...rest, attachments: kept };
+  // Without its lost ancestors, the edit would conflict with the restored version from which it descends.
+  const graph = unionRevisionGraphs(parseRevisionHistory(entry.history), lostPathOf(all, edit.base));
+  const refused = all.map((each) => (each === waiting ? edit : each));
+  return retryRefusedEdit({ ...entry, history: formatRevisionHistory(graph.nodes), refused }, rev, context);
+}
+
+/** A revision with its first parents, if the history of a lost version has it. */
+function lostPathOf(refused: readonly RefusedDocumentVersion[], revision: RevisionId | undefined): RevisionGraph {
+  const path = refused
+    .map(({ history = '' }) => history.split(' '))
+    .find((each) => revision && each.includes(revision));
+  return parseRevisionHistory(path?.slice(path.indexOf(revision!)).join(' ') ?? '');
 }
 
 /** A node refuses an edit from before the history that it keeps of a deleted document, so such an edit follows the deletion. */

@@ -8,7 +8,7 @@ import { abortableSleep } from '../../client/requests/waiting.ts';
 import type { Call } from '../../client/types/client-types.ts';
 import { findDescendantLeaf, findRevisionInDeviceEntry, hasUnsentRevisions } from '../core/document-entry.ts';
 import { discardUnsentRevisions, dismissRefusedEdit } from '../core/push-offers.ts';
-import { dropMissingAttachments, retryRefusedEdit } from '../core/retry-refused.ts';
+import { retryRefusedEdit, retryWithoutMissingAttachments } from '../core/retry-refused.ts';
 import { browserGlobals } from '../ports/browser.ts';
 import type { DeviceDatabase, SyncStatus } from '../ports/device-types.ts';
 import type { DeviceSyncContext } from '../sync/sync-link.ts';
@@ -190,12 +190,18 @@ export function createDeviceDatabase<Body extends object>(
     async retry(refused, options?: { readonly withoutMissingAttachments?: boolean }) {
       database.checkNotDisposed();
       const { id, rev } = checkRefusedEditArgument(refused);
+      const retry = options?.withoutMissingAttachments ? retryWithoutMissingAttachments : retryRefusedEdit;
       await storeInCallOrder((replica) =>
-        replica.changeEntry(id, (entry, context) => {
-          const before = options?.withoutMissingAttachments ? dropMissingAttachments(entry, rev as RevisionId) : entry;
-          return { entry: retryRefusedEdit(before, rev as RevisionId, context) };
-        }),
+        replica.changeEntry(id, (entry, context) => ({ entry: retry(entry, rev as RevisionId, context) })),
       );
+    },
+
+    async refusedAttachment(refused, name) {
+      const { id, rev } = checkRefusedEditArgument(refused);
+      const { files, pages } = await upToDate();
+      const version = pages.entry(id).refused?.find((each) => each.rev === rev);
+      const stub = version?.attachments?.find((each) => each.name === name);
+      return stub && (await files.get(stub.blob))?.slice(0, undefined, stub.contentType);
     },
 
     async unsentEdits() {

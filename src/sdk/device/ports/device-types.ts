@@ -267,6 +267,8 @@ export interface DeviceDatabase<Body extends object> extends ClientCallsOnDevice
   retry(refused: Refused<Body>, options: { readonly withoutMissingAttachments?: boolean }): Promise<void>;
   /** Sends a refused edit again. A lost version goes as the same revision, if this person may write it. */
   retry(refused: Refused<Body>): Promise<void>;
+  /** A file of a refused edit. Undefined when this device does not have its content. */
+  refusedAttachment(refused: Refused<Body>, name: string): Promise<Blob | undefined>;
   /** Takes over revisions of another replica with their history, by default as unsent. A repeat changes nothing. */
   adopt(revisions: readonly ForeignRevision[], options?: { readonly unsent?: boolean }): Promise<void>;
 }
