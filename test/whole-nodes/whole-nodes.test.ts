@@ -10,7 +10,6 @@ import { steps } from './steps.ts';
 
 /** In their plans people edit together while the nodes are up. Another plan may restart the nodes during all such edits. */
 const seedsWithBatches = [51, 1843];
-const seedWithLateLinks = 74;
 
 it('has seeds for every kind of step, and for every strategy with and without `fields`', () => {
   const plans = [...quickSeeds, ...otherSeeds].map(drawPlan);
@@ -24,13 +23,19 @@ it('has seeds for every kind of step, and for every strategy with and without `f
 
 it.each(otherSeeds)('keeps the promises of the manual with the seed %i', async (seed) => {
   const plan = drawPlan(seed);
-  const { broken, story, traffic } = await runPlan(plan);
+  const { broken, traffic } = await runPlan(plan);
   expect(broken && failureText(plan, broken)).toBeUndefined();
-  if (seed === seedWithLateLinks) expect(story.join('\n')).toMatch(/links open [1-9]\d* ms late/);
   // Pulls and whole pushes keep all promises too, so a run must not fall back to them unnoticed.
   if (!seedsWithBatches.includes(seed)) return;
   expect(traffic.some(({ applied, receivedDeltas }) => applied.size > 0 && receivedDeltas > 0)).toBe(true);
   expect(traffic.some(({ pushedDeltas }) => pushedDeltas > 0)).toBe(true);
+});
+
+it('keeps the promises while the links of a restarted node open late', async () => {
+  const plan = parsePlan('1262 keep-writing:1+0 restart:4+500');
+  const { broken, story } = await runPlan(plan);
+  expect(broken && failureText(plan, broken)).toBeUndefined();
+  expect(story.join('\n')).toMatch(/links open [1-9]\d* ms late/);
 });
 
 it('keeps the words that a live editor types into a rich text, through a switch', async () => {
