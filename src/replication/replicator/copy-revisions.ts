@@ -3,7 +3,7 @@
  * and a retry of missing documents takes them together.
  */
 
-import { isEndOfSide, withEndsLast } from '../../storage/database/admission/ends-of-sides.ts';
+import { splitOffEnds, withEndsLast } from '../../storage/database/admission/ends-of-sides.ts';
 import type { ReplicationJobStats } from './core/replicator-model.ts';
 import type { ReplicationEndpoints } from './create-endpoints.ts';
 import {
@@ -46,9 +46,9 @@ export async function fetchLackingRevisions(lacking: RevisionsByDocumentId, cont
     for (const document of chunk.documents) bytes += document.body.byteLength;
     if (bytes < batchBytesMax) continue;
     // The revision on which the end of a side relies may come in a later chunk.
-    const early = documents.filter((each) => !isEndOfSide(each));
+    const [early, ends] = splitOffEnds(documents);
     counts.documentsWritten += (await writeDocumentsWithRetries(early, context)).written;
-    documents = documents.filter(isEndOfSide);
+    documents = ends;
     bytes = 0;
   }
   context.signal.throwIfAborted();

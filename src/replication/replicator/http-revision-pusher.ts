@@ -6,7 +6,7 @@
 import { randomUUID } from 'node:crypto';
 import { limits } from '../../core/config/config.ts';
 import { isJsonObject } from '../../core/document/json/json-values.ts';
-import { isEndOfSide } from '../../storage/database/admission/ends-of-sides.ts';
+import { isEndOfSide, splitOffEnds } from '../../storage/database/admission/ends-of-sides.ts';
 import {
   describeErrorResponse,
   isFirewallRefusal,
@@ -50,7 +50,7 @@ export class HttpRevisionPusher {
 
   async push(documents: readonly RevisionInTransit[], signal: AbortSignal): Promise<ReplicationTargetWriteReport> {
     const results = new ReplicationWriteFailureCollector();
-    const rounds = [documents.filter((each) => !isEndOfSide(each)), documents.filter(isEndOfSide)];
+    const rounds = splitOffEnds(documents);
     for (const round of this.holdsEndsBack ? [rounds.flat()] : rounds) await this.#pushRound(round, results, signal);
     return results.report(documents.length);
   }

@@ -26,8 +26,14 @@ export function isEndOfSide({ deleted = true, revision }: NamedRevision): boolea
   return deleted && looksLikeDerivedTombstone(revision as RevisionId);
 }
 
+export function splitOffEnds<Revision extends NamedRevision>(
+  revisions: readonly Revision[],
+): [others: Revision[], ends: Revision[]] {
+  return [revisions.filter((each) => !isEndOfSide(each)), revisions.filter(isEndOfSide)];
+}
+
 export function withEndsLast<Revision extends NamedRevision>(revisions: readonly Revision[]): Revision[] {
-  return [...revisions.filter((each) => !isEndOfSide(each)), ...revisions.filter(isEndOfSide)];
+  return splitOffEnds(revisions).flat();
 }
 
 /** The failures that hold ends back. */

@@ -26,6 +26,7 @@ import type { EditOutcome, ReplicatedRevision, ValidationFunctions } from '../mo
 import { asBuffer, type DocumentHead } from '../storage/records.ts';
 import { readRevisionBodyInBatch } from '../writing/edited-revision.ts';
 import { isDesignDocId, type WriteBatch } from '../writing/write-batch.ts';
+import { isEndOfSide } from './ends-of-sides.ts';
 import { judgePushedRevision, withCheckedFieldVersions } from './pushed-revision-validation.ts';
 import { validationInputForReplicatedWrite } from './validation-input.ts';
 
@@ -209,8 +210,8 @@ function mayBeMerge(arrival: ReplicatedRevision): boolean {
   return arrival.marks !== undefined || (arrival.parents?.length ?? 0) > 1 || isDerivedTombstone(arrival);
 }
 
-function isDerivedTombstone({ attachments, body, deleted, revision }: ReplicatedRevision): boolean {
-  return deleted && looksLikeDerivedTombstone(revision) && body.length === 2 && attachments.length === 0;
+function isDerivedTombstone(arrival: ReplicatedRevision): boolean {
+  return isEndOfSide(arrival) && arrival.body.length === 2 && arrival.attachments.length === 0;
 }
 
 /** As in CouchDB, the design documents of a request do not judge its other documents, so they are in the last round. */
