@@ -127,6 +127,17 @@ describe.each(allSettings)('under %j', (settings) => {
     },
   );
 
+  it('a retry gives up no photo that has come back since the refusal', async () => {
+    const world = await LoneNode.withNotes({});
+    const { backup, restore, session } = await sharePhoto(world, settings);
+    await session('ben', false, ({ notes }) => notes.update('a', patch({ title: 'milk' })));
+    await restore(backup);
+    await session('ben', true);
+    await session('anna', true);
+    await session('ben', true, ({ notes }) => notes.retry(notes.sync.refused[0]!, { withoutMissingAttachments: true }));
+    expect(await world.sidesOf('a')).toMatchObject([{ title: 'milk', _attachments: { photo: { length: 3 } } }]);
+  });
+
   it('two people who each have one file of a lost version bring both back', async () => {
     const world = await LoneNode.withNotes({});
     const { backup, remote, restore, session } = await sharePhoto(world, settings);

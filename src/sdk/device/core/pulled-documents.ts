@@ -70,10 +70,10 @@ export function applyPulledDocument(
   return resolveDeviceConflict(isOver ? { ...known, isParty: undefined } : known, context);
 }
 
-/** A refused edit goes without the attachments that nobody had. Once the node shows one again, a retry must not delete it. */
+/** A refused edit may go without the attachments that nobody had. Once the node shows one again, a retry must not delete it. */
 function withReturnedAttachments(refused: RefusedDocumentVersion, pulled: SyncedDocument): RefusedDocumentVersion {
-  const { attachments = [], formerAttachments } = refused;
-  if (!formerAttachments) return refused;
+  const { attachments = [], formerAttachments, missingAttachments } = refused;
+  if (!formerAttachments && !missingAttachments) return refused;
   const shown = new Set(
     deviceEntryLiveLeaves(pulled)
       .flatMap((side) => side.attachments ?? [])
@@ -81,7 +81,12 @@ function withReturnedAttachments(refused: RefusedDocumentVersion, pulled: Synced
   );
   const presentOf = (stub: AttachmentStub) =>
     shown.has(stub.blob) ? stub : attachments.filter(({ name }) => name === stub.name);
-  return { ...refused, attachments: formerAttachments.flatMap(presentOf) };
+  const isMissing = (name: string) => attachments.some((stub) => stub.name === name && !shown.has(stub.blob));
+  return {
+    ...refused,
+    attachments: formerAttachments?.flatMap(presentOf) ?? attachments,
+    missingAttachments: missingAttachments?.filter(isMissing),
+  };
 }
 
 /** The generations that the node has forgotten. An old leaf that it does not name is among the winner's ancestors. */
