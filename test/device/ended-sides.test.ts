@@ -1,5 +1,6 @@
-/** A sender ends a side whose changes are all in another revision. The law: a node takes that end only together with that revision. */
+/** A sender ends or deletes a side in favour of another revision. The law: a node takes that tombstone only with that revision. */
 
+import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { limits } from '../../src/core/config/config.ts';
 import { type RevisionId, revisionDigestOf } from '../../src/core/document/graph/revision.ts';
@@ -9,8 +10,9 @@ import { LoneNode } from './lone-node.ts';
 import { type Note, patch } from './world.ts';
 
 const validate_doc_update = 'function (doc) { if (doc.text) throw { forbidden: "No texts." }; }';
+const strategies = ['single-leader', 'multi-leader', 'leaderless'] as const;
 
-it.each(['single-leader', 'multi-leader', 'leaderless'] as const)(
+it.each(strategies)(
   'a %s database keeps a document that was saved unchanged beside a refused edit',
   async (strategy) => {
     const world = await LoneNode.withNotes({ strategy, fields: { n: 'counter' } });
@@ -81,3 +83,133 @@ it.each([
   await replicate();
   expect(await world.sidesOf('a')).toMatchObject([{ text: 'hot', title: 'tea' }]);
 });
+
+const revisionOf = (_id: string, ids: readonly string[], fields = {}) => ({
+  _id,
+  _rev: `${ids.length}-${ids[0]}`,
+  _revisions: { start: ids.length, ids },
+  ...fields,
+});
+const endOf = (side: string) => revisionDigestOf(derivedTombstoneIdOf(side as RevisionId, sha256Digest128));
+
+it.each(strategies)(
+  'a %s database stores or refuses each leaf, and deletes only what its sender has deleted',
+  async (strategy) => {
+    const world = await LoneNode.withNotes({ strategy });
+    const push = (docs: object[]) =>
+      world.post('/notes/_bulk_docs', { new_edits: false, docs }) as Promise<{ rev: string }[]>;
+    const leaves = fc.array(fc.constantFrom('live', 'refused', 'deleted', 'ended'), { minLength: 1, maxLength: 4 });
+    let count = 0;
+    for (const fault of [{ _attachments: { photo: { stub: true } } }, { text: 'hot' }]) {
+      if ('text' in fault) await world.post('/notes', { _id: '_design/v', validate_doc_update });
+      const property = fc.asyncProperty(leaves, async (kinds) => {
+        const id = `doc${count++}`;
+        await push([revisionOf(id, ['root'])]);
+        const docs = kinds.map((kind, at) => {
+          const fields = { live: {}, refused: fault, deleted: { _deleted: true }, ended: { _deleted: true } }[kind];
+          return revisionOf(id, [kind === 'ended' ? endOf(`2-s${at}`) : `t${at}`, `s${at}`, 'root'], fields);
+        });
+        const refused = (await push(docs)).map(({ rev }) => rev);
+        const isHeld = kinds.includes('refused') || kinds.every((kind) => kind === 'ended');
+        const expected = docs.filter((_, at) => isHeld && kinds[at] !== 'live').map(({ _rev }) => _rev);
+        expect(refused.sort()).toEqual(expected.sort());
+        expect((await world.sidesOf(id)).length > 0).toBe(isHeld || kinds.includes('live'));
+      });
+      await fc.assert(property, { numRuns: 60 });
+    }
+  },
+);
+
+it('a request keeps the order of a deletion and a new beginning, and ends a side beside a stemmed revision', async () => {
+  const world = await LoneNode.withNotes({});
+  const push = (...docs: object[]) => world.post('/notes/_bulk_docs', { new_edits: false, docs });
+  await push(revisionOf('a', ['b', 'a'], { _deleted: true }), revisionOf('a', [...'cba']));
+  expect(await (await world.fetch('/notes/a?rev=2-b')).json()).toMatchObject({ _deleted: true });
+
+  await world.fetch('/notes/_revs_limit', { method: 'PUT', body: '2' });
+  await push(revisionOf('b', ['x']));
+  const end = revisionOf('b', [endOf('1-x'), 'x'], { _deleted: true });
+  const history = Array.from({ length: 200 }, (_, at) => `r${at}`);
+  expect(await push(end, revisionOf('b', history.slice(-2)), revisionOf('b', history))).toEqual([]);
+  expect(await world.sidesOf('b')).toMatchObject([{ _rev: '200-r0' }]);
+});
+
+it('a request deletes a document whose last edit is refused', async () => {
+  const world = await LoneNode.withNotes({});
+  await world.post('/notes', { _id: '_design/v', validate_doc_update });
+  const docs = [
+    revisionOf('a', ['a']),
+    revisionOf('a', ['b', 'a'], { text: 'hot' }),
+    revisionOf('a', ['c', 'b', 'a'], { _deleted: true }),
+  ];
+  await world.post('/notes/_bulk_docs', { new_edits: false, docs });
+  expect(await world.sidesOf('a')).toEqual([]);
+});
+
+it.each([
+  ['in one node', false, 1],
+  ['over HTTP', true, 1],
+  ['over HTTP, where a tombstone with a large file has a request of its own', true, 300_000],
+])('a replication keeps the side that a person has deleted for a refused one, %s', async (_, isRemote, length) => {
+  const world = await LoneNode.withNotes({});
+  await world.client.createDatabase('source');
+  await world.post('/notes', { _id: '_design/v', validate_doc_update });
+  const replicate = async (...docs: object[]) => {
+    await world.post('/source/_bulk_docs', { new_edits: false, docs });
+    await world.post('/_replicate', { source: 'source', target: isRemote ? `${world.node.url}/notes` : 'notes' });
+    return world.sidesOf('a');
+  };
+  await replicate(revisionOf('a', ['c', 'b', 'a'], { title: 'tea' }));
+  const _attachments = { photo: { data: btoa('x'.repeat(length)) } };
+  const deletion = revisionOf('a', ['d', 'c', 'b', 'a'], { _deleted: true, _attachments });
+  expect(await replicate(deletion, revisionOf('a', ['x'], { text: 'hot' }))).toMatchObject([{ title: 'tea' }]);
+  expect(await replicate(revisionOf('a', ['y', 'x'], { _deleted: true }))).toEqual([]);
+});
+
+it.each(
+  strategies.flatMap(
+    (strategy) =>
+      [
+        [strategy, 'pulls'],
+        [strategy, 'pushes'],
+      ] as const,
+  ),
+)(
+  'an unsent end of a side deletes no document of a restored %s database, if the device %s first',
+  async (strategy, first) => {
+    const settings = { strategy, resolver: strategy === 'single-leader' ? 'keep' : 'merge' } as const;
+    const world = await LoneNode.withNotes(settings);
+    // The node alone cannot tell that the ended side has not gone into this deletion.
+    const docs = [revisionOf('a', ['a'], { title: 'tea' }), revisionOf('a', [...'vwxyz'], { _deleted: true })];
+    await world.post('/notes/_bulk_docs', { new_edits: false, docs });
+    const remote = world.client.database<Note>('notes');
+    const { line, notes } = world.phone('notes', { resolver: 'merge' });
+    await notes.synced();
+    let held: Parameters<typeof line.fetch> | undefined;
+    line.fetch = async (url, init) => {
+      if (!url.endsWith('_bulk_docs')) return world.fetch(url, init);
+      held = [url, init];
+      return Response.json([{ id: 'a', error: 'quota_exceeded', reason: 'No.' }]);
+    };
+    await notes.put((await notes.get('a'))!);
+    await world.post('/notes/_bulk_docs', {
+      new_edits: false,
+      docs: [revisionOf('a', [...'cba'], { title: 'coffee' })],
+    });
+    await expect.poll(() => new Response(held?.[1].body).text()).toContain('"_deleted":true');
+    const withEnd = held!;
+
+    await world.client.deleteDatabase('notes');
+    await world.client.createDatabase('notes', settings);
+    await world.post('/notes/_bulk_docs', { new_edits: false, docs });
+    if (first === 'pushes')
+      expect(await (await world.fetch(...withEnd)).json()).toMatchObject([{ error: 'forbidden' }]);
+    await expect.poll(() => notes.sync.refused, { timeout: 10_000 }).toMatchObject([{ error: 'lost' }]);
+    line.fetch = world.fetch;
+    await notes.synced();
+    expect([await remote.get('a'), await notes.get('a')]).toMatchObject([{ title: 'tea' }, { title: 'tea' }]);
+    await notes.retry(notes.sync.refused[0]!);
+    await notes.synced();
+    expect(await world.sidesOf('a')).toMatchObject([{ title: 'coffee' }]);
+  },
+);

@@ -1,22 +1,24 @@
-/** The law: whatever fails, the end of a side arrives if and only if its merge does, and not before it. */
+/** The law: whatever fails, the tombstone of a side arrives if and only if its merge does, and not before it. */
 
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { systemClock } from '../../core/runtime/system-clock.ts';
-import { FailedRevisions, withEndsLast } from '../../storage/database/admission/ends-of-sides.ts';
+import { FailedRevisions, groupWithTombstonesLast } from '../../storage/database/admission/ends-of-sides.ts';
 import { fetchLackingRevisions } from './copy-revisions.ts';
 import { type ReplicationDocumentRetryContext, writeDocumentsWithRetries } from './document-retries.ts';
 import type { RevisionInTransit } from './replication-endpoint.ts';
 import { ReplicationWriteFailureCollector } from './write-result-collector.ts';
 
-const [merge, end] = ['4-a', `4-${'0'.repeat(32)}`];
-/** No end relies on these two, which the target always refuses. */
-const [oldSide, deletion] = ['2-b', '5-c'];
+const [merge, oldSide, deletion] = ['4-a', '2-b', '5-c'];
 const largeBody = new Uint8Array(8_000_000);
 
-it('copies the end of a side after its merge, and counts each revision once', async () => {
+// The target always refuses the unrelated revisions.
+it.each([
+  { kind: 'end', end: `4-${'0'.repeat(32)}`, unrelated: [oldSide, deletion] },
+  { kind: 'deletion', end: '9-d', unrelated: [deletion] },
+])('copies the $kind of a side after its merge, and counts each revision once', async ({ end, unrelated }) => {
   const faults = fc.array(fc.constantFrom('fail', 'fail', 'fail', 'refuse', undefined), { maxLength: 5 });
-  const order = fc.shuffledSubarray([merge, end, oldSide, deletion], { minLength: 4 });
+  const order = fc.shuffledSubarray([merge, end, ...unrelated], { minLength: unrelated.length + 2 });
   const property = fc.asyncProperty(
     order,
     faults,
@@ -46,7 +48,7 @@ it('copies the end of a side after its merge, and counts each revision once', as
         target: {
           async writeDocuments(documents) {
             const results = new ReplicationWriteFailureCollector();
-            for (const document of withEndsLast(documents)) {
+            for (const document of groupWithTombstonesLast(documents).flat()) {
               const { revision } = document;
               const fault = revision === merge ? writes.next().value : revision !== end && 'refuse';
               if (fault) results[fault](document, 'No.');

@@ -3,13 +3,12 @@
  * and a retry of missing documents takes them together.
  */
 
-import { splitOffEnds, withEndsLast } from '../../storage/database/admission/ends-of-sides.ts';
 import type { ReplicationJobStats } from './core/replicator-model.ts';
 import type { ReplicationEndpoints } from './create-endpoints.ts';
 import {
   fetchDocumentsWithRetries,
   type ReplicationDocumentRetryContext,
-  withoutHeldEnds,
+  withoutHeldTombstones,
   writeDocumentsWithRetries,
 } from './document-retries.ts';
 import {
@@ -40,19 +39,24 @@ export async function fetchLackingRevisions(lacking: RevisionsByDocumentId, cont
   const counts = { documentsRead: 0, documentsWritten: 0 };
   let documents: RevisionInTransit[] = [];
   let bytes = 0;
+  const fetched = new Map<string, number>();
+  // The revision on which a tombstone relies may come in a later chunk.
+  const waits = ({ deleted, id }: RevisionInTransit) => deleted && fetched.get(id)! < (lacking.get(id)?.length ?? 0);
   for await (const chunk of fetchDocumentsWithRetries(lacking, context)) {
     counts.documentsRead += chunk.documents.length + chunk.refused;
     documents.push(...chunk.documents);
-    for (const document of chunk.documents) bytes += document.body.byteLength;
+    for (const { body, id } of chunk.documents) {
+      bytes += body.byteLength;
+      fetched.set(id, (fetched.get(id) ?? 0) + 1);
+    }
     if (bytes < batchBytesMax) continue;
-    // The revision on which the end of a side relies may come in a later chunk.
-    const [early, ends] = splitOffEnds(documents);
+    const early = documents.filter((each) => !waits(each));
     counts.documentsWritten += (await writeDocumentsWithRetries(early, context)).written;
-    documents = ends;
+    documents = documents.filter(waits);
     bytes = 0;
   }
   context.signal.throwIfAborted();
-  return { documents: withoutHeldEnds(documents, context.skipReasons, context.onRefused), ...counts };
+  return { documents: withoutHeldTombstones(documents, context.skipReasons, context.onRefused), ...counts };
 }
 
 /** Copies what the target lacks of the rows. Each document gets one try, because the next retry will come. */
@@ -65,19 +69,29 @@ export async function copyChangeRowsAgain(
   const context = { ...retryContext, triesMax: 1 };
   const { lacking, revisionsChecked, revisionsMissing } = await compareChangeRows(rows, endpoints, context.signal);
   const counts = { revisionsChecked, missingRevisionsFound: revisionsMissing, documentsRead: 0, documentsWritten: 0 };
-  const copy = async (wanted: RevisionsByDocumentId) => {
+  const read = async (wanted: RevisionsByDocumentId) => {
     const { documents, documentsRead, documentsWritten } = await fetchLackingRevisions(wanted, context);
-    const { written } = await writeDocumentsWithRetries(documents, context);
     counts.documentsRead += documentsRead;
-    counts.documentsWritten += documentsWritten + written;
+    counts.documentsWritten += documentsWritten;
+    return documents;
+  };
+  const write = async (documents: readonly RevisionInTransit[]) => {
+    counts.documentsWritten += (await writeDocumentsWithRetries(documents, context)).written;
   };
   try {
-    await copy(lacking);
+    await write(await read(lacking));
   } catch (error) {
     // An end that fails over all documents of a request counts as broken. Here all of them may well be bad ones.
     if (!(error instanceof ReplicationEndpointError && ['bad_reply', 'failed'].includes(error.error))) throw error;
-    const named = [...lacking].flatMap(([id, revisions]) => revisions.map((revision) => ({ id, revision })));
-    for (const { id, revision } of withEndsLast(named)) await copy(new Map([[id, [revision]]]));
+    for (const [id, revisions] of lacking) {
+      const tombstones: RevisionInTransit[] = [];
+      for (const revision of revisions) {
+        const found = await read(new Map([[id, [revision]]]));
+        tombstones.push(...found.filter(({ deleted }) => deleted));
+        await write(found.filter(({ deleted }) => !deleted));
+      }
+      await write(tombstones);
+    }
   }
   return counts;
 }

@@ -11,7 +11,7 @@
 
 import type { Clock } from '../../core/runtime/ports.ts';
 import { sleepUnlessAborted } from '../../core/runtime/sleep.ts';
-import { FailedRevisions, withEndsLast } from '../../storage/database/admission/ends-of-sides.ts';
+import { FailedRevisions, groupWithTombstonesLast } from '../../storage/database/admission/ends-of-sides.ts';
 import type {
   ReplicationEndpoint,
   RevisionInTransit,
@@ -42,11 +42,11 @@ function skip(
   onRefused({ id, revision, reason });
 }
 
-/** Leaves out the ends of sides that may rely on a revision with one of these reasons. */
-export function withoutHeldEnds(
+/** Leaves out the tombstones that may rely on a revision with one of these reasons. */
+export function withoutHeldTombstones(
   documents: readonly RevisionInTransit[],
   reasons: FailedRevisions<string>,
-  onHeld: (end: RevisionSkippedByReplication) => void,
+  onHeld: (tombstone: RevisionSkippedByReplication) => void,
 ): RevisionInTransit[] {
   return documents.filter((document) => {
     const reason = reasons.causeFor(document);
@@ -68,8 +68,8 @@ export async function writeDocumentsWithRetries(
     const failed: RevisionSkippedByReplication[] = [];
     const failReasons = new FailedRevisions<string>();
     for (const request of requests) {
-      const possible = withoutHeldEnds(request, skipReasons, onRefused);
-      const due = withoutHeldEnds(possible, failReasons, (end) => failed.push(end));
+      const possible = withoutHeldTombstones(request, skipReasons, onRefused);
+      const due = withoutHeldTombstones(possible, failReasons, (held) => failed.push(held));
       if (due.length === 0) continue;
       const report = await target.writeDocuments(due, signal);
       signal.throwIfAborted();
@@ -86,7 +86,9 @@ export async function writeDocumentsWithRetries(
     const again: RevisionInTransit[] = [];
     for await (const chunk of fetchDocumentsWithRetries(toRevisionsByDocument(failed), retryContext))
       again.push(...chunk.documents);
-    requests = withEndsLast(again).map((document) => [document]);
+    requests = groupWithTombstonesLast(again)
+      .flat()
+      .map((document) => [document]);
   }
   return { written };
 }

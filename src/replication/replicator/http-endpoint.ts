@@ -85,7 +85,7 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
     const settings = parseMergeSettings(found.body);
     this.#isTercet = settings !== undefined;
     this.#pusher.takesMultipart = !isPouch;
-    this.#pusher.holdsEndsBack = this.#isTercet;
+    this.#pusher.guardsTombstones = this.#isTercet;
     this.#pusher.takesOrigins = exchangesOrigins(settings?.resolver);
     this.#fetcher.givesOrigins = exchangesOrigins(settings?.resolver);
     return settings;

@@ -6,7 +6,7 @@
 import { randomUUID } from 'node:crypto';
 import { limits } from '../../core/config/config.ts';
 import { isJsonObject } from '../../core/document/json/json-values.ts';
-import { isEndOfSide, splitOffEnds } from '../../storage/database/admission/ends-of-sides.ts';
+import { groupWithTombstonesLast } from '../../storage/database/admission/ends-of-sides.ts';
 import {
   describeErrorResponse,
   isFirewallRefusal,
@@ -40,8 +40,8 @@ export class HttpRevisionPusher {
   takesMultipart = true;
   /** Whether the target merges by field; see database/writing/foreign-origin.ts. */
   takesOrigins = false;
-  /** CouchDB takes the end of a side although it refuses the merge beside it, so it gets ends in a later request. */
-  holdsEndsBack = false;
+  /** CouchDB takes the tombstone of a side although it refuses the other side, so it gets such tombstones in a later request. */
+  guardsTombstones = false;
   readonly #client: ReplicatorHttpClient;
 
   constructor(client: ReplicatorHttpClient) {
@@ -50,8 +50,13 @@ export class HttpRevisionPusher {
 
   async push(documents: readonly RevisionInTransit[], signal: AbortSignal): Promise<ReplicationTargetWriteReport> {
     const results = new ReplicationWriteFailureCollector();
-    const rounds = splitOffEnds(documents);
-    for (const round of this.holdsEndsBack ? [rounds.flat()] : rounds) await this.#pushRound(round, results, signal);
+    const rounds: RevisionInTransit[][] = [[], []];
+    for (const group of groupWithTombstonesLast(documents))
+      for (const document of group) {
+        const waits = !this.guardsTombstones && document.deleted && !group[0]!.deleted;
+        rounds[waits ? 1 : 0]!.push(document);
+      }
+    for (const round of rounds) await this.#pushRound(round, results, signal);
     return results.report(documents.length);
   }
 
@@ -60,13 +65,20 @@ export class HttpRevisionPusher {
     results: ReplicationWriteFailureCollector,
     signal: AbortSignal,
   ): Promise<void> {
-    let waiting: BulkRow[] = [];
+    const waiting: BulkRow[] = [];
     let bytes = 0;
+    const flush = () => {
+      bytes = 0;
+      return this.#pushBulk(waiting.splice(0), results, signal);
+    };
     for (const document of documents) {
       const attached = document.attachments.reduce((sum, one) => sum + sentLength(one), 0);
       // Inline, a content that a client of CouchDB sent compressed would lose its encoding and its digest.
       const isEncoded = this.takesMultipart && document.attachments.some((one) => one.gzip !== undefined);
       if (attached > inlineBytesMax || isEncoded) {
+        // A tombstone may rely on a revision that waits.
+        if (document.deleted) await flush();
+        if (results.holdsBack(document)) continue;
         const needsBulk = this.takesOrigins && document.origin !== undefined && attached <= streamedBulkBytesMax;
         if (needsBulk) await this.#pushAloneWithOrigin(document, results, signal);
         else await this.#pushAlone(inObjectOrder(document), results, signal);
@@ -76,12 +88,9 @@ export class HttpRevisionPusher {
       if (json === undefined) continue;
       waiting.push({ document, json });
       bytes += json.byteLength + (document.origin?.marks?.length ?? 0);
-      if (bytes < bulkBytesMax) continue;
-      await this.#pushBulk(waiting, results, signal);
-      waiting = [];
-      bytes = 0;
+      if (bytes >= bulkBytesMax) await flush();
     }
-    await this.#pushBulk(waiting, results, signal);
+    await flush();
   }
 
   /** Halves a request that is refused or fails as a whole, until the refused document is alone. */
@@ -221,7 +230,7 @@ function readRows(
     if (matching.length === 0) throw malformedResponseError(`_bulk_docs could not write something: ${reason}`);
     for (const { document } of matching) results.rowFailed(document, error, reason);
   }
-  results.requireSomeSuccess(sent.filter(({ document }) => !isEndOfSide(document)).length);
+  results.requireSomeSuccess(sent.map(({ document }) => document));
 }
 
 async function writeInline(document: RevisionInTransit, signal: AbortSignal): Promise<Buffer> {

@@ -1,6 +1,6 @@
 /** Collects which documents the target of a replication refused or failed to write, for local and HTTP endpoints. */
 
-import { FailedRevisions, isEndOfSide } from '../../storage/database/admission/ends-of-sides.ts';
+import { FailedRevisions } from '../../storage/database/admission/ends-of-sides.ts';
 import {
   DocumentTransferError,
   isPermanentDocumentError,
@@ -18,7 +18,7 @@ interface Failure {
 export class ReplicationWriteFailureCollector {
   readonly #failures = new Map<RevisionInTransit, Failure>();
   readonly #causes = new FailedRevisions<Failure>();
-  #rowsFailed = 0;
+  readonly #failedRows = new Set<RevisionInTransit>();
 
   refuse(document: RevisionInTransit, reason: string): void {
     this.#record(document, { kind: 'refused', reason });
@@ -28,7 +28,7 @@ export class ReplicationWriteFailureCollector {
     this.#record(document, { kind: 'failed', reason });
   }
 
-  /** Whether this is the end of a side that may rely on a revision which has failed. It then gets the same failure. */
+  /** Whether this is a tombstone that may rely on a revision which has failed. It then gets the same failure. */
   holdsBack(document: RevisionInTransit): boolean {
     const cause = this.#causes.causeFor(document);
     if (cause) this.#record(document, cause);
@@ -47,23 +47,22 @@ export class ReplicationWriteFailureCollector {
       this.refuse(document, reason);
     } else {
       this.fail(document, reason);
-      if (!isEndOfSide(document)) this.#rowsFailed += 1;
+      this.#failedRows.add(document);
     }
   }
 
   /**
    * Called after the rows of one request.
-   * @param sent does not count the ends of sides, which fail with their documents
    * @throws ReplicationEndpointError when several documents were sent and all failed, because the target itself then has a problem
    */
-  requireSomeSuccess(sent: number): void {
-    if (sent > 1 && this.#rowsFailed >= sent)
+  requireSomeSuccess(sent: readonly RevisionInTransit[]): void {
+    if (this.#failedRows.size >= sent.length && sent.some(({ id }) => id !== sent[0]!.id))
       throw new ReplicationEndpointError(
         'transient',
         'failed',
-        `the target writes nothing: ${this.report(sent).failed[0]?.reason}`,
+        `the target writes nothing: ${this.report(sent.length).failed[0]?.reason}`,
       );
-    this.#rowsFailed = 0;
+    this.#failedRows.clear();
   }
 
   /** Runs work that reads a document's attachments. Returns undefined and records a failure when one cannot be read or sent. */

@@ -7,7 +7,8 @@
  * A merge with `attachments` names the SHA-256 of each. The device made the revision 3-d of the document `tea` five
  * seconds before it sent the request. The key `marks` of this format has the field versions, named like the ages.
  * With `"fields":true` the device says that it knows the setting of this name. `instance` names the database from which it has
- * last pulled. A delta brings its own age and field versions (pushed-deltas.ts).
+ * last pulled. A delta brings its own age and field versions (pushed-deltas.ts). For a document in which the device ends a side,
+ * `leaves` names the leaves that it has from nodes.
  */
 
 import { usesLogReplication } from '../../core/config/strategies.ts';
@@ -25,6 +26,7 @@ import { revisionDigestUnderRules, wasMadeUnderFieldRules } from '../../core/doc
 import { fieldVersionsLengthMax } from '../../core/document/merge/field-versions.ts';
 import { failure } from '../../core/errors/errors.ts';
 import { sha256Digest128 } from '../../core/runtime/digest.ts';
+import { isEndOfSide, reliedOnRevisionsMax } from '../../storage/database/admission/ends-of-sides.ts';
 import type { Database } from '../../storage/database/database.ts';
 import type { EditOutcome, ReplicatedRevision } from '../../storage/database/model.ts';
 import { purgeNames } from '../../storage/database/writing/purge-fence.ts';
@@ -41,6 +43,8 @@ export interface DeviceUploadMetadata {
   readonly merges: ReadonlyMap<string, Merge>;
   /** The age and the field versions that were sent for a revision and an id, unchecked. */
   readonly factsOf: (key: string) => { readonly age: unknown; readonly marks: unknown };
+  /** @throws TercetError `bad_request` */
+  readonly leavesOf: (id: string) => readonly RevisionId[];
   readonly knowsFields: boolean;
 }
 
@@ -66,17 +70,28 @@ export function parseDeviceUploadMetadata(
   const merges = Object.entries(requireJsonObject(ownJsonField(device, 'merges') ?? {}, '`merges` must be an object.'));
   const ages = requireJsonObject(ownJsonField(device, 'ages') ?? {}, '`ages` must be an object.');
   const fieldVersions = requireJsonObject(ownJsonField(device, 'marks') ?? {}, '`marks` must be an object.');
+  const leaves = requireJsonObject(ownJsonField(device, 'leaves') ?? {}, '`leaves` must be an object.');
   return {
     user: exchange.principal.name ?? (typeof author === 'string' ? author : undefined),
     merges: new Map(merges.map(([revision, merge]) => [revision, parseMerge(merge)])),
     factsOf: (key) => ({ age: ownJsonField(ages, key), marks: ownJsonField(fieldVersions, key) }),
+    leavesOf: (id) => parseLeaves(ownJsonField(leaves, id) ?? []),
     knowsFields: ownJsonField(device, 'fields') === true,
   };
 }
 
+function isRevision(value: unknown): value is RevisionId {
+  return typeof value === 'string' && parseRevision(value) !== undefined;
+}
+
+function parseLeaves(value: unknown): readonly RevisionId[] {
+  const leaves = Array.isArray(value) ? value.slice(0, reliedOnRevisionsMax) : undefined;
+  if (leaves?.every(isRevision)) return leaves;
+  throw failure('bad_request', 'The leaves of a document must be a list of revisions.');
+}
+
 function parseMerge(value: unknown): Merge {
   const { attachments, parents } = requireJsonObject(value, 'A merge must be an object.');
-  const isRevision = (each: unknown) => typeof each === 'string' && parseRevision(each) !== undefined;
   if (!Array.isArray(parents) || parents.length > parentsMax || !parents.every(isRevision))
     throw failure('bad_request', `The parents of a merge must be a list of at most ${parentsMax} revisions.`);
   const digests = Object.entries(requireJsonObject(attachments ?? {}, 'The attachments of a merge must be an object.'));
@@ -99,7 +114,7 @@ function provenParents(
 export async function insertDeviceRevisions(
   { services, startedAtMs, tenant, writeOptions }: HttpExchange,
   database: Database,
-  { factsOf, knowsFields, merges, user }: DeviceUploadMetadata,
+  { factsOf, knowsFields, leavesOf, merges, user }: DeviceUploadMetadata,
   revisions: readonly ReplicatedRevision[],
 ): Promise<EditOutcome[]> {
   const node = encodeHlcStampAuthor({ node: services.node.name, user, isArrivalTime: true });
@@ -117,6 +132,7 @@ export async function insertDeviceRevisions(
       // Like a node's deletion, that of a device may win only if it was made under the rule.
       ageMs: !each.deleted || rule === 'last-write-wins' ? ageMs : undefined,
       parents: provenParents(each, merges.get(each.revision)),
+      reliesOn: isEndOfSide(each) ? withoutPurged(database, each.id, leavesOf(each.id)) : undefined,
       marks: rule === 'last-write-wins' ? undefined : fieldVersionsFor(each, fieldVersions),
     };
   };
@@ -140,6 +156,12 @@ export async function insertDeviceRevisions(
 function wasPurgedSince(database: Database, { from, id, revision }: ReplicatedRevision): boolean {
   const latestMs = (from?.madeMs ?? Number.POSITIVE_INFINITY) + clockSkewMsMax;
   return database.purgeFencesOf(id).some((fence) => latestMs < fence.timeMs && purgeNames(fence, revision));
+}
+
+/** If the end of a side were refused, the device would send that side, with the content that was purged. */
+function withoutPurged(database: Database, id: string, leaves: readonly RevisionId[]): readonly RevisionId[] {
+  const fences = database.purgeFencesOf(id);
+  return leaves.filter((leaf) => !fences.some((fence) => purgeNames(fence, leaf)));
 }
 
 /** A merge ignores field versions that it cannot read, so only their size counts here. */

@@ -179,6 +179,8 @@ export interface ReplicatedRevision extends ValidatableWrite {
   readonly ageMs?: number | undefined;
   /** Whether another database with `fields` has recorded its field versions. Both must start from the same ones, so none completes them. */
   readonly isRecorded?: true | undefined;
+  /** Only of a client's tombstone: the revisions that the database must have to take it; see admission/ends-of-sides.ts. */
+  readonly reliesOn?: readonly RevisionId[] | undefined;
   /** The document with which validation functions compare it; see admission/replicated-write-reviewer.ts. */
   readonly former?: RenderableDocument | undefined;
 }

@@ -79,8 +79,11 @@ export function reconcileLostRevisions(
     }
   }
   // An edit that is due again may have lost its content to later versions. As a leaf, it would hide the node's version.
-  const canBeSent = (rev: RevisionId) =>
+  const hasContent = (rev: RevisionId) =>
     findRevisionInDeviceEntry(entry, rev) || findRevisionGraphNode(ours, rev)?.deleted;
+  // An unsent end of a side may rely on a version that is set aside.
+  const hasLostVersion = refused.some(({ error }) => error === 'lost');
+  const canBeSent = (rev: RevisionId) => hasContent(rev) && !(hasLostVersion && looksLikeDerivedTombstone(rev));
   const graph = pathsOf(ours, new Set([...(entry.unsent?.filter(canBeSent) ?? []), ...own]), stemmed);
   // The person stops seeing these values. If they return, a save that was made without them must not replace them.
   const ownWrites = entry.ownWrites?.filter(([, { rev }]) => !lacks(rev) || findRevisionGraphNode(graph, rev));

@@ -38,6 +38,8 @@ export interface DocumentPushOffer {
   readonly id: string;
   readonly unsent: readonly RevisionId[];
   readonly revisions: readonly DocumentPushOfferRevision[];
+  /** Only beside the end of a side: the leaves that nodes have had. One of them may have the side's changes, and a restore may have lost it. */
+  readonly leaves?: readonly RevisionId[] | undefined;
 }
 
 export type PushRefusal = Pick<RefusedDocumentVersion, 'error' | 'reason'>;
@@ -59,10 +61,13 @@ export function buildDocumentPushOffer(entry: DeviceDocumentEntry): DocumentPush
     ...node,
     path: revisionPathOf(graph, node.revision),
   }));
+  const isAtNodes = (leaf: RevisionId) => !looksLikeDerivedTombstone(leaf) && !entry.unsent?.includes(leaf);
+  const endsSide = entry.unsent?.some(looksLikeDerivedTombstone);
   return {
     id: entry.id,
     unsent: entry.unsent ?? [],
     revisions: revisions.filter(({ deleted, rev }) => deleted || findRevisionInDeviceEntry(entry, rev)),
+    leaves: endsSide ? graph.leaves.map(({ revision }) => revision).filter(isAtNodes) : undefined,
   };
 }
 

@@ -25,9 +25,10 @@ export async function buildPushRequestBody(
   // A full device cannot store that the database is another one.
   const instance = replica.isFull ? undefined : replica.pages.facts.instance;
   const device: Record<string, unknown> = { user, author: user ? undefined : author, fields: true, instance };
-  const note = (kind: 'ages' | 'marks' | 'merges', key: string, value: unknown) => {
+  const note = (kind: 'ages' | 'leaves' | 'marks' | 'merges', key: string, value: unknown) => {
     if (value !== undefined) device[kind] = Object.assign(device[kind] ?? {}, { [key]: value });
   };
+  for (const { id, leaves } of offers) note('leaves', id, leaves);
   const documents = rows.flatMap(([id, revision, attached]) => {
     const { attachments = [], body, deleted, delta, marks, parents, path, rev } = revision;
     const age = editAgeMsOf(revision, nowMs);

@@ -5,7 +5,6 @@ import { isJsonObject, type JsonObject } from '../../../core/document/json/json-
 import { failure, TercetError, toUnknownOutcomeError } from '../../../core/errors/errors.ts';
 import { BoundedTaskGroup } from '../../../core/runtime/bounded-concurrency.ts';
 import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
-import { isEndOfSide } from '../../../storage/database/admission/ends-of-sides.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { AttachmentEdit, DocumentEdit, ReplicatedRevision } from '../../../storage/database/model.ts';
 import { parseRevisionOrigin, withForeignOrigin } from '../../../storage/database/writing/foreign-origin.ts';
@@ -309,9 +308,9 @@ async function insert(
     const pause = yieldIfTimeSliceOver(exchange.tenant);
     if (pause !== undefined) await pause;
   }
-  // These failures name no revision, so each also answers for the ends of its document's sides.
+  // These failures name no revision, so each also answers for the tombstones of its document (admission/ends-of-sides.ts).
   const refused = new Set(failed.map(({ id }) => id));
-  const taken = revisions.filter((each) => !(refused.has(each.id) && isEndOfSide(each)));
+  const taken = revisions.filter(({ deleted, id }) => !(deleted && refused.has(id)));
   if (taken.length === 0) return failed;
   const inserting =
     device === undefined

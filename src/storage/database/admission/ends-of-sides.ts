@@ -1,19 +1,25 @@
 /**
- * Keeps a refused revision from deleting a document. A sender ends a side of a conflict by a derived tombstone, because a merge or
- * another side has all its changes. That revision often comes in the same request:
+ * Keeps the tombstone of one side of a conflict from deleting the whole document. A rule ends a side by a derived tombstone, because a
+ * merge or another side has all its changes. A person deletes a side in favour of another one. Either tombstone relies on that revision:
  *
- *     O ── A ── end        M is refused        O ── A        With the end alone, the document would be gone.
+ *     O ── A ── tombstone        M is refused or lost        O ── A        With the tombstone alone, the document would be gone.
  *      └── B ── M
  *
- * A request does not tell which revision an end relies on. But a side only goes into a revision of its own generation or a later one. So
- * an end fails with any live revision of those generations. Write admission, `_bulk_docs` and the replicator apply this to their failures.
+ * A tombstone does not name the revision. So the database takes a client's tombstone only if it has
+ * 1. the live revisions of the document that came in the same request, and that the tombstone may rely on,
+ * 2. for an end from a device, the leaves that this device has from nodes, and
+ * 3. for an end of a live leaf, some leaf into which that side may have gone.
+ *
+ * The write batch checks this, so a tombstone and its revision still arrive together, and no rule merges the side in between.
+ * The replicator keeps rule 1 across its requests.
  */
 
-import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
+import { generationOf, type RevisionId, revisionDigestOf } from '../../../core/document/graph/revision.ts';
+import { findRevisionGraphNode, type RevisionGraph } from '../../../core/document/graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../../../core/document/graph/tree-projection.ts';
-import { type TercetError, toUnknownOutcomeError } from '../../../core/errors/errors.ts';
+import { pushedAncestorsOf } from '../../../core/document/merge/pushed-revision.ts';
+import { failure, type TercetError, toUnknownOutcomeError } from '../../../core/errors/errors.ts';
 import type { EditOutcome, ReplicatedRevision } from '../model.ts';
-import { isDesignDocId } from '../writing/write-batch.ts';
 
 interface NamedRevision {
   readonly id: string;
@@ -22,21 +28,42 @@ interface NamedRevision {
   readonly deleted?: boolean;
 }
 
+/** A tombstone relies on so many revisions of its request or its device. More would make the work for a crowded conflict quadratic. */
+export const reliedOnRevisionsMax = 32;
+
+const loneTombstoneError = failure(
+  'forbidden',
+  'This tombstone ends one side of a conflict in favour of a revision that the database lacks. Send that revision first.',
+);
+
 export function isEndOfSide({ deleted = true, revision }: NamedRevision): boolean {
   return deleted && looksLikeDerivedTombstone(revision as RevisionId);
 }
 
-export function splitOffEnds<Revision extends NamedRevision>(
-  revisions: readonly Revision[],
-): [others: Revision[], ends: Revision[]] {
-  return [revisions.filter((each) => !isEndOfSide(each)), revisions.filter(isEndOfSide)];
+/** A rule puts a side only into a revision of its own generation or a later one. A person may prefer any side. */
+function mayRelyOn(tombstone: NamedRevision, generation: number): boolean {
+  return !isEndOfSide(tombstone) || generation >= generationOf(tombstone.revision as RevisionId) - 1;
 }
 
-export function withEndsLast<Revision extends NamedRevision>(revisions: readonly Revision[]): Revision[] {
-  return splitOffEnds(revisions).flat();
+function groupByDocument<Revision extends NamedRevision>(revisions: readonly Revision[]): Revision[][] {
+  const groups = new Map<string, Revision[]>();
+  for (const each of revisions) {
+    if (!groups.has(each.id)) groups.set(each.id, []);
+    groups.get(each.id)!.push(each);
+  }
+  return [...groups.values()];
 }
 
-/** The failures that hold ends back. */
+/** Live revisions come first, then deletions, and then the ends of sides, which may have gone into a deletion. */
+function compareByWriteOrder(a: NamedRevision, b: NamedRevision): number {
+  return Number(a.deleted) - Number(b.deleted) || Number(isEndOfSide(a)) - Number(isEndOfSide(b));
+}
+
+export function groupWithTombstonesLast<Leaf extends Required<NamedRevision>>(leaves: readonly Leaf[]): Leaf[][] {
+  return groupByDocument(leaves).map((group) => group.sort(compareByWriteOrder));
+}
+
+/** The failures that hold tombstones back. */
 export class FailedRevisions<Cause> {
   readonly #highest = new Map<string, { readonly generation: number; readonly cause: Cause }>();
 
@@ -49,42 +76,72 @@ export class FailedRevisions<Cause> {
 
   /** Undefined for a revision that may be written. */
   causeFor(next: NamedRevision): Cause | undefined {
-    const failed = this.#highest.get(next.id);
-    if (failed === undefined || !isEndOfSide(next)) return undefined;
-    return failed.generation >= generationOf(next.revision as RevisionId) - 1 ? failed.cause : undefined;
+    const failed = next.deleted ? this.#highest.get(next.id) : undefined;
+    return failed && mayRelyOn(next, failed.generation) ? failed.cause : undefined;
   }
 }
 
 /**
- * The outcomes of revisions that have waited come last, so all outcomes then name their revisions.
- * @param mayBeRefused chooses the revisions for which ends wait. Other ends share their batch, so that nobody sees a conflict
+ * Applies the rules to a client's request. A tombstone gets the error of its revision, which tells the sender whether to try again.
+ * @param insert gives its outcomes in the order of the revisions
  */
-export async function insertEndsLast(
+export async function insertWithGuardedTombstones(
   revisions: readonly ReplicatedRevision[],
-  mayBeRefused: (revision: ReplicatedRevision) => boolean,
   insert: (revisions: readonly ReplicatedRevision[]) => Promise<EditOutcome[]>,
 ): Promise<EditOutcome[]> {
-  const doubtful = new Set(revisions.filter((each) => !isEndOfSide(each) && mayBeRefused(each)).map(({ id }) => id));
-  const isHeld = (each: ReplicatedRevision) => isEndOfSide(each) && doubtful.has(each.id);
-  if (!revisions.some(isHeld)) return insert(revisions);
-  // The design documents of a request must not judge its other documents.
-  const waits = (each: ReplicatedRevision) => isHeld(each) || isDesignDocId(each.id);
-  const failed = new FailedRevisions<TercetError>();
+  const guarded = groupByDocument(revisions).flatMap(withGuardedTombstones);
+  const errors = new Map<string, TercetError | undefined>();
   const outcomes: EditOutcome[] = [];
-  const write = async (some: readonly ReplicatedRevision[]) => {
-    if (some.length === 0) return;
-    for (const [at, outcome] of (await insert(some)).entries()) {
-      outcomes.push({ ...outcome, revision: some[at]!.revision });
-      if (outcome.kind === 'failed') failed.add(some[at]!, outcome.error);
-    }
-  };
-  await write(revisions.filter((each) => !waits(each)));
-  const last: ReplicatedRevision[] = [];
-  for (const each of revisions.filter(waits)) {
-    const error = failed.causeFor(each);
-    if (error === undefined) last.push(each);
-    else outcomes.push({ kind: 'failed', id: each.id, revision: each.revision, error });
+  const early: ReplicatedRevision[] = [];
+  for (const [at, outcome] of (await insert(guarded)).entries()) {
+    const { id, reliesOn = [], revision } = guarded[at]!;
+    const cause = reliesOn.map((each) => errors.get(`${each} ${id}`)).find(Boolean);
+    const error = outcome.kind === 'failed' ? (cause ?? outcome.error) : undefined;
+    errors.set(`${revision} ${id}`, error);
+    // A written revision may be stemmed already, or have had a second validation after its tombstone's turn.
+    if (error === loneTombstoneError)
+      early.push({ ...guarded[at]!, reliesOn: reliesOn.filter((each) => !errors.has(`${each} ${id}`)) });
+    else outcomes.push(error ? { kind: 'failed', id, revision, error } : outcome);
   }
-  await write(last).catch((cause) => Promise.reject(toUnknownOutcomeError(cause)));
-  return outcomes;
+  if (early.length === 0) return outcomes;
+  return [...outcomes, ...(await insert(early).catch((cause) => Promise.reject(toUnknownOutcomeError(cause))))];
+}
+
+/** Rule 1. A revision with a descendant in the request is no side at its sender, and keeps its place before that descendant. */
+function withGuardedTombstones(ofDocument: readonly ReplicatedRevision[]): readonly ReplicatedRevision[] {
+  if (!ofDocument.some(ofDocument.length === 1 ? isEndOfSide : ({ deleted }) => deleted)) return ofDocument;
+  const ancestors = new Set(ofDocument.flatMap((each) => [...pushedAncestorsOf(each), ...(each.parents ?? [])]));
+  const isGuarded = ({ deleted, revision }: ReplicatedRevision) => deleted && !ancestors.has(revision);
+  const live = ofDocument
+    .flatMap(({ deleted, revision }) => (deleted ? [] : revision))
+    .sort((a, b) => generationOf(b) - generationOf(a))
+    .slice(0, reliedOnRevisionsMax);
+  const sides = live.filter((revision) => !ancestors.has(revision));
+  const tombstones = ofDocument.filter(isGuarded).map((each) => {
+    const ofRequest = isEndOfSide(each) ? live.filter((other) => mayRelyOn(each, generationOf(other))) : sides;
+    return { ...each, reliesOn: [...ofRequest, ...(each.reliesOn ?? [])] };
+  });
+  return [...ofDocument.filter((each) => !isGuarded(each)), ...tombstones.sort(compareByWriteOrder)];
+}
+
+/** Checks a new tombstone within its batch. */
+export function checkLoneTombstone(graph: RevisionGraph, arrival: ReplicatedRevision): TercetError | undefined {
+  const { reliesOn } = arrival;
+  if (reliesOn === undefined) return undefined;
+  const isLone =
+    reliesOn.some((revision) => findRevisionGraphNode(graph, revision) === undefined) ||
+    (isEndOfSide(arrival) && endsSideWithoutSuccessor(graph, arrival));
+  return isLone ? loneTombstoneError : undefined;
+}
+
+/** Rule 3. A deletion stands for its parent. */
+function endsSideWithoutSuccessor({ leaves }: RevisionGraph, end: ReplicatedRevision): boolean {
+  const isEnded = (leaf: RevisionId) => end.path.ids[end.path.start - generationOf(leaf)] === revisionDigestOf(leaf);
+  const hasSuccessor = leaves.some(
+    ({ deleted, revision }) =>
+      mayRelyOn(end, generationOf(revision) - Number(deleted)) &&
+      !looksLikeDerivedTombstone(revision) &&
+      !isEnded(revision),
+  );
+  return !hasSuccessor && leaves.some(({ deleted, revision }) => !deleted && isEnded(revision));
 }

@@ -54,12 +54,11 @@ export class ReplicatedWriteReviewer {
     this.#tenant = `database:${database.name}`;
   }
 
-  /** Returns outcomes in the order of the revisions. A failure names its revision. */
+  /** Returns outcomes in the order of the revisions. */
   async write(revisions: readonly ReplicatedRevision[]): Promise<EditOutcome[]> {
     // A plain revision needs a review only for an outline of its parent.
     const mayHaveOutline = ({ path }: ReplicatedRevision) => path.ids.length > 1 && this.#database.keepsFieldVersions;
-    if (!revisions.some((each) => mayBeMerge(each) || mayHaveOutline(each)))
-      return withRevisionsNamed(revisions, await this.#path.write(revisions));
+    if (!revisions.some((each) => mayBeMerge(each) || mayHaveOutline(each))) return this.#path.write(revisions);
     const outcomes = new Map<ReplicatedRevision, EditOutcome>();
     const isWritten = (revision: ReplicatedRevision) => outcomes.get(revision)?.kind === 'written';
     try {
@@ -73,10 +72,7 @@ export class ReplicatedWriteReviewer {
     } catch (cause) {
       throw revisions.some(isWritten) ? toUnknownOutcomeError(cause) : cause;
     }
-    return withRevisionsNamed(
-      revisions,
-      revisions.map((each) => outcomes.get(each)!),
-    );
+    return revisions.map((each) => outcomes.get(each)!);
   }
 
   async #writeRound(round: readonly ReplicatedRevision[], outcomes: Map<ReplicatedRevision, EditOutcome>) {
@@ -200,10 +196,6 @@ export class ReplicatedWriteReviewer {
     const rule = this.#database.resolver();
     return rule === 'merge' || rule === 'text';
   }
-}
-
-function withRevisionsNamed(revisions: readonly ReplicatedRevision[], outcomes: readonly EditOutcome[]): EditOutcome[] {
-  return outcomes.map((each, at) => (each.kind === 'failed' ? { ...each, revision: revisions[at]!.revision } : each));
 }
 
 function mayBeMerge(arrival: ReplicatedRevision): boolean {

@@ -15,7 +15,7 @@ import type { MultiDocumentTransaction } from '../writing/transaction.ts';
 import { isRetryAfterValidation } from '../writing/validation-pending.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
 import type { DatabaseWriteOptions, DatabaseWritePath, LocalDocumentUpdate } from '../writing/write-path.ts';
-import { insertEndsLast, isEndOfSide } from './ends-of-sides.ts';
+import { insertWithGuardedTombstones } from './ends-of-sides.ts';
 import { ReplicatedWriteReviewer } from './replicated-write-reviewer.ts';
 import { StorageQuota, type StorageQuotaReservation } from './storage-quota.ts';
 import { validationInputForEdit, validationInputForReplicatedWrite } from './validation-input.ts';
@@ -84,13 +84,16 @@ export class WriteAdmissionControl {
     }
   }
 
+  /** The outcomes name their revisions, and may have another order. */
   insert(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
-    const insert = (some: readonly ReplicatedRevision[]) => this.#insertReviewed(some, options);
-    const author = revisions[0]?.author;
-    if (author === undefined || !revisions.some(isEndOfSide)) return insert(revisions);
-    const isGuarded = this.#database.hasValidation || this.#quotaFor(author) !== undefined;
-    const hasStub = ({ attachments }: ReplicatedRevision) => attachments.some(({ kind }) => kind === 'keep');
-    return insertEndsLast(revisions, (each) => isGuarded || hasStub(each), insert);
+    const insert = async (some: readonly ReplicatedRevision[]) =>
+      (await this.#insertReviewed(some, options)).map((outcome, at) =>
+        outcome.kind === 'failed' ? { ...outcome, revision: some[at]!.revision } : outcome,
+      );
+    // Nodes, and a client that coordinates a quorum, copy the tombstones that another replica has taken.
+    const isCopy = revisions[0]?.author === undefined || options.coordinator === 'client';
+    if (isCopy || !revisions.some(({ deleted }) => deleted)) return insert(revisions);
+    return insertWithGuardedTombstones(revisions, insert);
   }
 
   #insertReviewed(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {

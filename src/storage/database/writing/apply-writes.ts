@@ -39,6 +39,7 @@ import { assert, failure, TercetError } from '../../../core/errors/errors.ts';
 import { decideRevisionQuarantine } from '../../../core/leaderless/graves.ts';
 import { isDamagedDataError, readUnlessDamaged } from '../../store/damaged-values.ts';
 import { checkAttachmentCountLimit, checkRevisionGraphLimits } from '../admission/document-limits.ts';
+import { checkLoneTombstone } from '../admission/ends-of-sides.ts';
 import { checkOutdatedCopy } from '../admission/outdated-copies.ts';
 import {
   fieldVersionsForIncomingRevision,
@@ -230,6 +231,8 @@ function applyNewRevision(
   if (!batch.isValidated(arrival)) return retryAfterValidationOutcome(id);
   const placement = choosePlacement(batch, head, arrival);
   if (placement === 'dropped') return taken(arrival);
+  const lone = checkLoneTombstone(head?.graph ?? emptyRevisionGraph, arrival);
+  if (lone !== undefined) return failed(id, lone);
   const stamp = stampOfNewRevision(batch, head, arrival, attachments.stubs, settings);
   const record = { attachments: attachments.stubs, body: arrival.body, stamp };
   switch (placement) {
