@@ -213,6 +213,16 @@ const data: Checks = {
     await request('POST', `${path}/_purge`, { d: ['45-a'] });
     expect((await request('PUT', `${path}/d?new_edits=false`, { _rev: '45-a' })).status).toBe(201);
   },
+  'lone-tombstones': async () => {
+    const path = await newDatabase();
+    await request('PUT', `${path}/d?new_edits=false`, { _rev: '1-a' });
+    const docs = [
+      { _id: 'd', _deleted: true, _revisions: { start: 2, ids: ['b', 'a'] } },
+      { _id: 'd', _rev: '1-c', _unknown: 1 },
+    ];
+    await request('POST', `${path}/_bulk_docs`, { docs, new_edits: false });
+    expect((await request('GET', `${path}/d`)).json._rev).toBe('1-a');
+  },
   'instance-start-time': async () => {
     const [one, other] = [await newDatabase(), await newDatabase()];
     const started = async (path: string) => (await request('GET', path)).json.instance_start_time;

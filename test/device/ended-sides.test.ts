@@ -177,7 +177,7 @@ it.each(
 )(
   'an unsent end of a side deletes no document of a restored %s database, if the device %s first',
   async (strategy, first) => {
-    const settings = { strategy, resolver: strategy === 'single-leader' ? 'keep' : 'merge' } as const;
+    const settings = strategy === 'single-leader' ? {} : ({ strategy, resolver: 'merge' } as const);
     const world = await LoneNode.withNotes(settings);
     // The node alone cannot tell that the ended side has not gone into this deletion.
     const docs = [revisionOf('a', ['a'], { title: 'tea' }), revisionOf('a', [...'vwxyz'], { _deleted: true })];
