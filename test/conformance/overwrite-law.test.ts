@@ -2,7 +2,7 @@
  * The law of `tercet restore --overwrite`, for any history before and after a backup:
  *
  * 1. Every replica, a device and a PouchDB show each document as the backup does.
- * 2. A document has no losing side that it did not have in the backup.
+ * 2. A document has exactly the losing sides that it had in the backup.
  * 3. A dry run writes nothing, and reports what the real run reports.
  * 4. A second run writes nothing.
  */
@@ -46,8 +46,10 @@ type Json = Record<string, unknown>;
 async function change(db: string, random: SeededRandom): Promise<void> {
   const [node, id] = [random.pick(world.nodes), random.pick(ids)];
   const ask = (line: string, body?: object) => world.as('root', line, body, node);
-  const { json, status } = await ask(`GET /${db}/${encodeURIComponent(id)}?revs=true`);
-  const { _revisions, ...present } = status === 200 ? json : { _id: id };
+  const { json, status } = await ask(`GET /${db}/${encodeURIComponent(id)}?revs=true&conflicts=true`);
+  const { _conflicts, _revisions, ...present } = status === 200 ? json : { _id: id };
+  if (_conflicts !== undefined && random.chance(0.3))
+    return void (await ask(`DELETE /${db}/${encodeURIComponent(id)}?rev=${random.pick(_conflicts)}`));
   const word = random.hex(2);
   const doc = {
     ...present,
@@ -79,6 +81,14 @@ const byId = (documents: readonly Json[]) => Object.fromEntries(documents.map((d
 async function documentsAt(node: TercetNode, db: string): Promise<Json[]> {
   const { rows } = await world.must('root', `GET /${db}/_all_docs?include_docs=true&conflicts=true`, undefined, node);
   return rows.map(({ doc }: Json) => doc);
+}
+
+function losingSidesOf(db: string, documents: readonly Json[]): Promise<string[]> {
+  const paths = documents.flatMap(({ _conflicts = [], _id }) =>
+    (_conflicts as string[]).map((rev) => `/${db}/${encodeURIComponent(_id as string)}?rev=${rev}`),
+  );
+  const read = async (path: string) => JSON.stringify(contentOf(await world.must('root', `GET ${path}`)));
+  return Promise.all(paths.map(read)).then((sides) => sides.sort());
 }
 
 /** The documents with their revisions, once all replicas agree, and nothing has changed during the work. */
@@ -130,6 +140,7 @@ test.each(
     await world.caughtUp();
     for (let left = 14; left > 0; left--) await change(db, random);
     const before = await atRest(db, () => run(runBackupCommand));
+    const losers = await losingSidesOf(db, before);
     for (let left = 14; left > 0; left--) await change(db, random);
 
     const { url } = random.pick(world.nodes);
@@ -145,11 +156,7 @@ test.each(
     expect(await run(runRestoreCommand, '--overwrite')).toBe(foreseen.slice(foreseen.indexOf('\n') + 1));
     const after = await atRest(db, pull);
     expect(byId(after)).toEqual(byId(before));
-    for (const [at, { _conflicts = [], _id }] of after.entries()) {
-      const [has, had] = [_conflicts, before[at]!._conflicts ?? []] as [string[], string[]];
-      expect(has.length, `the sides of ${_id}`).toBeLessThanOrEqual(had.length);
-      if (has.length < had.length) expect(foreseen).toMatch(new RegExp(`losing sides.*${_id}`));
-    }
+    expect(await losingSidesOf(db, after)).toEqual(losers);
     const { rows } = await pouch.allDocs({ keys: ids, include_docs: true, conflicts: true });
     expect(rows.flatMap(({ doc }) => (doc ? [[doc._rev, doc._conflicts?.toSorted()]] : []))).toEqual(
       after.map(({ _conflicts, _rev }) => [_rev, (_conflicts as string[] | undefined)?.toSorted()]),

@@ -332,6 +332,13 @@ function addSides(database: string, pricesByDigit: Readonly<Record<string, numbe
   return ask(`POST /${database}/_bulk_docs`, { docs, new_edits: false });
 }
 
+/** The winner first, after all merges. */
+async function sidesOf(database: string) {
+  await world.nodes[0]!.databases.get(database).conflictsSettled();
+  const { _conflicts = [], _rev } = await ask(`GET /${database}/tea?conflicts=true`);
+  return Promise.all([_rev, ..._conflicts].map((rev) => ask(`GET /${database}/tea?rev=${rev}`)));
+}
+
 test('a conflict of equal sides comes back with no more sides than the backup has', async () => {
   await addSides('shop', { a: 1, b: 1 });
   await backUp();
@@ -340,17 +347,56 @@ test('a conflict of equal sides comes back with no more sides than the backup ha
   expect(await ask('GET /shop/tea?conflicts=true')).toMatchObject({ price: 1, _conflicts: [expect.any(String)] });
 });
 
-test('the report names a losing side that last-write-wins ends because of the overwrite', async () => {
+test('last-write-wins ends no losing side because of the overwrite', async () => {
   await ask('PUT /prices?strategy=multi-leader&resolver=last-write-wins');
   await ask('PUT /prices/tea', { price: 1 });
   await addSides('prices', { f: 2 });
   await backUp();
   const _revisions = { start: 2, ids: ['e'.repeat(32), 'f'.repeat(32)] };
   await ask('POST /prices/_bulk_docs', { docs: [{ _id: 'tea', _revisions, price: 3 }], new_edits: false });
-  expect(await restore('--overwrite')).toMatch(/last-write-wins may end the losing sides .*tea/);
-  await expect
-    .poll(() => ask('GET /prices/tea?conflicts=true'))
-    .toEqual({ _id: 'tea', _rev: expect.any(String), price: 2 });
+  await restore('--overwrite');
+  expect(await sidesOf('prices')).toMatchObject([{ price: 2 }, { price: 1 }]);
+});
+
+test.each([
+  {},
+  { resolver: 'last-write-wins' },
+  { strategy: 'multi-leader', resolver: 'text' },
+  { strategy: 'leaderless', fields: { votes: 'counter' } },
+])('a resolved conflict comes back each time, and counts nothing twice, under %j', async (replication) => {
+  await ask('PUT /prices', { replication });
+  const { rev } = await ask('PUT /prices/tea', { text: 'green tea', votes: 1 });
+  const docs = ['black', 'white'].map((word) => ({
+    _id: 'tea',
+    _revisions: { start: 2, ids: [word, rev.slice(2)] },
+    _attachments: { photo: { data: btoa(word) } },
+    text: `${word} tea`,
+    votes: 2,
+  }));
+  await ask('POST /prices/_bulk_docs', { docs, new_edits: false });
+  const contents = async () =>
+    (await sidesOf('prices')).map(({ _attachments, text, votes }) => [_attachments.photo.digest, text, votes]);
+  const before = await contents();
+  expect(before).toHaveLength(2);
+  await backUp();
+  for (const deleted of [[1], [1], [0], [1, 0]]) {
+    const sides = await sidesOf('prices');
+    for (const at of deleted) await ask(`DELETE /prices/tea?rev=${sides[at]._rev}`);
+    expect(await restore('--overwrite')).toMatch(/prices: 1 .*back/);
+    expect(await contents()).toEqual(before);
+  }
+});
+
+test('a purged side comes back only with --revive, and behind the winner', async () => {
+  await addSides('shop', { a: 1, b: 2 });
+  await backUp();
+  await ask(`DELETE /shop/tea?rev=${(await sidesOf('shop'))[1]._rev}`);
+  await restore('--overwrite');
+  await ask('POST /shop/_purge', { tea: [(await sidesOf('shop'))[1]._rev] });
+  expect(await restore('--overwrite')).toMatch(/Only the backup has the losing sides .*tea/);
+  expect(await sidesOf('shop')).toMatchObject([{ price: 2 }]);
+  await restore('--overwrite', '--revive');
+  expect(await sidesOf('shop')).toMatchObject([{ price: 2 }, { price: 1 }]);
 });
 
 test('an overwrite from a backup that may lack writes exits with 3', async () => {

@@ -24,4 +24,6 @@ export const findings: Readonly<Record<string, string>> = {
   'the model misses the resolution that a removal has seen': '200 remove-sides:7148+0 resolve-conflict:3646+1000',
   'the model dates the edits of a new device one by one':
     '7011 edit-fields:8620+3888 restart:74+1915 write:1364+4 go-offline:7535+1735 write:9387+4 edit-fields:2575+2100 edit-fields:1060+2634 edit-fields:6541+1029',
+  'an overwrite leaves out the losing side of a conflict that was resolved since':
+    '61091 keep-writing:5154+5375 device:4187+4012 backup:350+1869 resolve-conflict:6047+2181 overwrite:423+3995',
 };

@@ -6,7 +6,7 @@
 import { canonicalStoredJson } from '../../core/document/json/canonical-json.ts';
 import type { JsonObject } from '../../core/document/json/json-values.ts';
 import { parseLosslessJson } from '../../core/document/json/lossless-json.ts';
-import { sharedTypeNamesOfApp } from '../../core/document/text/copied-state.ts';
+import { sharedTypeNamesOfApp, yjsStateForCopy } from '../../core/document/text/copied-state.ts';
 import {
   flagRichText,
   hasRichTextFlag,
@@ -34,6 +34,8 @@ export interface PresentDocument {
   readonly has_rich_text?: boolean | undefined;
   /** What has become of the backup's revision. Absent when the request names none. */
   readonly backed_up?: 'known' | 'unknown' | 'purged' | undefined;
+  /** Whether a purge may have meant a losing side of the backup. Absent when the request names none, and from nodes up to 0.5.0. */
+  readonly has_purged_loser?: boolean | undefined;
 }
 
 type ComparedAttachment = readonly [name: string, contentType: string, digest: string];
@@ -72,6 +74,15 @@ export function withRestorableText(json: string, present: PresentDocument): stri
   if (present.has_rich_text) return canonicalStoredJson({ ...body, yjs: null });
   // The node edits its own state until it has the old words. The old state could bring back a history that was erased since.
   return withoutSharedTextState(json);
+}
+
+/** An old state could bring back a history that was erased since. A plain text needs no state, and others keep only their contents. */
+export function withoutTextHistory(json: string): string {
+  if (!json.includes('"yjs":')) return json;
+  const body = parseLosslessJson(Buffer.from(json)) as JsonObject;
+  if (decodeStoredYjsState(body) === undefined) return json;
+  const yjs = yjsStateForCopy(body);
+  return yjs === undefined ? withoutSharedTextState(json) : canonicalStoredJson({ ...body, yjs });
 }
 
 /** The state of a shared text only grows, also when its words are set back. So it is no part of the content. */

@@ -5,6 +5,8 @@
  *     {"compare":{"catch_up":true}}                          →  {"behind":["what n3 alone has of …"]}
  *     {"compare":{"ids":["a"],"revs":["2-b…"],"since":…}}    →  {"documents":[{"id":"a","sides":[{"rev":…,"content":…}]}]}
  *     {"compare":{"after":"a","through":"m"}}                →  {"ids":["b","c"]}        the next live documents
+ *
+ * `revs` has the backup's winner of each document, and `losers` a list of its losing sides.
  */
 
 import { limits } from '../../../core/config/config.ts';
@@ -21,7 +23,6 @@ import {
   type PresentDocument,
   withoutSharedTextState,
 } from '../../../storage/database/restored-content.ts';
-import type { PurgeFence } from '../../../storage/database/storage/purge-records.ts';
 import { purgeNames } from '../../../storage/database/writing/purge-fence.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { tooManyDocumentsError } from '../exchange/request-body.ts';
@@ -36,13 +37,16 @@ export async function compareForRestore(
   request: JsonObject,
 ): Promise<object> {
   const { databases, strategies } = exchange.services;
-  const [ids, revs = [], since = 0] = ['ids', 'revs', 'since'].map((name) => ownJsonField(request, name));
+  const [ids, revs = [], losers = [], since = 0] = ['ids', 'revs', 'losers', 'since'].map((name) =>
+    ownJsonField(request, name),
+  );
   if (ownJsonField(request, 'catch_up') === true)
     return {
       behind: (await strategies?.[databases.replication(database.name).strategy].catchUp([database.name])) ?? [],
     };
   if (ids === undefined) return { ids: await listLiveIds(database, request) };
-  if (!Array.isArray(ids) || !Array.isArray(revs) || typeof since !== 'number') throw malformedError();
+  if (!Array.isArray(ids) || !Array.isArray(revs) || !Array.isArray(losers) || typeof since !== 'number')
+    throw malformedError();
   if (ids.length > limits.bulkDocumentsMax) throw tooManyDocumentsError();
   const documents: PresentDocument[] = [];
   for (const [at, id] of ids.entries()) {
@@ -50,7 +54,10 @@ export async function compareForRestore(
     await database.readable(id);
     const revision: unknown = revs[at];
     const backed_up = typeof revision === 'string' ? stateOfRevision(database, { id, revision }, since) : undefined;
-    documents.push({ ...(await readPresent(database, id)), backed_up });
+    const sides: unknown = losers[at];
+    const has_purged_loser =
+      Array.isArray(sides) && sides.length > 0 ? mayBePurged(database, id, sides, since) : undefined;
+    documents.push({ ...(await readPresent(database, id)), backed_up, has_purged_loser });
     await yieldIfTimeSliceOver(exchange.tenant);
   }
   return { documents };
@@ -93,15 +100,23 @@ function describeSide(document: DocumentRevision) {
   };
 }
 
-/** @param sinceMs the time of the backup. A later purge may not name the revision, because a graph keeps only the latest ancestors. */
 function stateOfRevision(
   database: Database,
   { id, revision }: { readonly id: string; readonly revision: string },
   sinceMs: number,
 ): PresentDocument['backed_up'] {
   if (database.revisionsDifference(new Map([[id, [revision]]])).size === 0) return 'known';
-  const covers = (fence: PurgeFence) => fence.timeMs >= sinceMs || purgeNames(fence, revision as RevisionId);
-  return database.purgeFencesOf(id).some(covers) ? 'purged' : 'unknown';
+  return mayBePurged(database, id, [revision], sinceMs) ? 'purged' : 'unknown';
+}
+
+/**
+ * @param sinceMs the time of the backup. A later purge may not name a revision, because a graph keeps only the latest ancestors, and
+ *   an overwrite gives a losing side a new id
+ */
+function mayBePurged(database: Database, id: string, revisions: readonly string[], sinceMs: number): boolean {
+  return database
+    .purgeFencesOf(id)
+    .some((fence) => fence.timeMs >= sinceMs || revisions.some((each) => purgeNames(fence, each as RevisionId)));
 }
 
 function malformedError() {

@@ -28,6 +28,7 @@ import {
 import type { RestoreOptions } from './options.ts';
 import { type DatabaseRestoreResult, RestoreOutcomeTally } from './outcome-tally.ts';
 import { type OverwriteEdit, type OverwritePlan, planDocumentOverwrite } from './overwrite-plan.ts';
+import { reopenSide } from './reopened-sides.ts';
 import {
   type RestorePayloadDocument,
   RestoreRequestSender,
@@ -78,7 +79,6 @@ export class DatabaseOverwriter {
   readonly #tally: RestoreOutcomeTally;
   readonly #designIds = new Set<string>();
   readonly #closedConflicts = new ListedIds();
-  readonly #editedConflicts = new ListedIds();
   readonly #keptSharedTypes = new ListedIds();
   #metadata: BackupLeafMetadata | undefined;
   #batch: PendingDocument[] = [];
@@ -119,11 +119,6 @@ export class DatabaseOverwriter {
     if (count > 0)
       this.#tally.notes.push(
         `Only the backup has the losing sides of ${formatCountWithNoun(count, 'conflict')}: ${formatNameList(ids, count)}`,
-      );
-    const edited = this.#editedConflicts;
-    if (edited.count > 0 && (await this.#hasLastWriteWins()))
-      this.#tally.notes.push(
-        `last-write-wins may end the losing sides of ${formatCountWithNoun(edited.count, 'conflict')}, which the backup keeps: ${formatNameList(edited.ids, edited.count)}`,
       );
     const kept = this.#keptSharedTypes;
     if (kept.count > 0)
@@ -186,10 +181,16 @@ export class DatabaseOverwriter {
   /** @returns the documents that have to be compared again */
   async #attempt(documents: readonly PendingDocument[], isFirst: boolean): Promise<readonly PendingDocument[]> {
     const { guard, isDryRun, revives } = this.#options;
-    const [joins, edits]: [Write[], Write[]] = [[], []];
+    const [joins, edits, sides]: [Write[], Write[], Write[]] = [[], [], []];
+    const again = new Set<PendingDocument>();
+    const hasLastWriteWins = documents.some((each) => losersOf(each).length > 0) && (await this.#hasLastWriteWins());
     for (const [at, present] of (await this.#fetchPresent(documents)).entries()) {
       const document = documents[at]!;
-      const plan = planDocumentOverwrite(document.leaves, present, { mayJoin: isFirst, revivesPurged: revives });
+      const plan = planDocumentOverwrite(document.leaves, present, {
+        hasLastWriteWins,
+        mayJoin: isFirst,
+        revivesPurged: revives,
+      });
       const damage = findNeededDamage(document, plan);
       if (damage !== undefined) {
         document.outcome = 'refused';
@@ -200,22 +201,30 @@ export class DatabaseOverwriter {
       document.lacksSide = plan.lacksSide;
       document.refusal = undefined;
       if (isFirst && keepsSharedTypes(document, present)) this.#keptSharedTypes.add(document.id);
-      if (isFirst && plan.editsBesideSide) this.#editedConflicts.add(document.id);
       if (isDryRun) continue;
       for (const leaf of plan.joinsRevisions ? document.leaves : []) joins.push([document, await payloadOf(leaf)]);
       for (const edit of plan.edits) edits.push([document, await payloadOfEdit(document, edit, present)]);
+      const reopened = document.leaves.filter((leaf) => plan.reopens?.has(leaf));
+      // An edit without a base may make a first revision, which would lose against a reopened side.
+      const mustWait = reopened.length > 0 && plan.edits.some(({ base }) => base === undefined);
+      if (plan.joinsRevisions || mustWait) again.add(document);
+      else for (const leaf of reopened) sides.push([document, await payloadOf({ ...leaf, ...reopenSide(leaf) })]);
     }
     await this.#write(joins, 'revisions');
     await this.#write(edits, 'edits');
+    await this.#write(
+      sides.filter(([{ refusal }]) => refusal === undefined),
+      'revisions',
+    );
     const refused = documents.filter(({ outcome, refusal }) => refusal !== undefined && outcome !== 'refused');
-    return [...new Set([...joins.map(([document]) => document), ...refused])];
+    return [...new Set([...again, ...refused])];
   }
 
   #fetchPresent(documents: readonly PendingDocument[]): Promise<readonly PresentDocument[]> {
     return this.#requests.sendInHalves(documents, {
       send: async (some) => {
         const [ids, revs] = [some.map(({ id }) => id), some.map(({ leaves }) => leaves[0]?.revision)];
-        const request = { ids, revs, since: this.#options.backupTimeMs };
+        const request = { ids, revs, losers: some.map(losersOf), since: this.#options.backupTimeMs };
         return (await this.#requests.compare<{ readonly documents: readonly PresentDocument[] }>(request)).documents;
       },
       onRowRefused: (_, error) => Promise.reject(error),
@@ -230,6 +239,10 @@ export class DatabaseOverwriter {
         some[at]![0].refusal ??= refusal;
     }
   }
+}
+
+function losersOf({ leaves }: PendingDocument): readonly string[] {
+  return leaves.flatMap(({ deleted, isWinner, revision }) => (deleted || isWinner ? [] : revision));
 }
 
 /** A plan compares the bodies of all live leaves, but needs attachments only of the leaves that it writes. */

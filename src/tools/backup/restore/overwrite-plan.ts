@@ -10,14 +10,17 @@
  *     A                    A was purged                         writes nothing, because somebody meant to erase it
  *     nothing              B, or B in conflict with C           writes a deletion, with all sides as its parents
  *     A in conflict with Z B in conflict with Z and C           writes A after B, deletes C, and leaves Z
+ *     A in conflict with Z B                                    writes A after B, and Z beside it (reopened-sides.ts)
  */
 
+import { editTimeOfHlcStamp } from '../../../core/document/hlc-stamp.ts';
 import {
   digestOfRestorableContent,
   type PresentDocument,
   withoutSharedTextState,
 } from '../../../storage/database/restored-content.ts';
 import { type BackupLeafRevision, backupRevisionBodyJson, type DocumentRestoreOutcome } from './documents.ts';
+import { stampOfBackupLeaf, winsAgainstReopenedSides } from './reopened-sides.ts';
 
 export interface OverwriteEdit {
   /** Otherwise the edit has the content of the backup's winner. */
@@ -32,23 +35,24 @@ export interface OverwritePlan {
   readonly outcome: DocumentRestoreOutcome | undefined;
   readonly joinsRevisions?: boolean;
   readonly edits: readonly OverwriteEdit[];
-  /** Whether the backup has a side of a conflict that the document will lack. */
+  /** The losing sides that come back after the edits. */
+  readonly reopens?: ReadonlySet<BackupLeafRevision>;
+  /** Whether a losing side cannot come back, because it is damaged or may have been purged. */
   readonly lacksSide?: boolean;
-  /** Whether the winner gets a new edit while a losing side stays. `last-write-wins` then ends that side, if it has a time. */
-  readonly editsBesideSide?: boolean;
 }
 
 interface PlanOptions {
   readonly revivesPurged: boolean;
   /** False when the revisions have been sent before. A database that has forgotten their deletion does not show them. */
   readonly mayJoin: boolean;
+  readonly hasLastWriteWins: boolean;
 }
 
 /** @param leaves those of the backup, the winner first */
 export function planDocumentOverwrite(
   leaves: readonly BackupLeafRevision[],
-  { backed_up, sides, tombstone }: PresentDocument,
-  { mayJoin, revivesPurged }: PlanOptions,
+  { backed_up, has_purged_loser, sides, tombstone }: PresentDocument,
+  { hasLastWriteWins, mayJoin, revivesPurged }: PlanOptions,
 ): OverwritePlan {
   const [winner, ...losers] = leaves.filter(({ deleted }) => !deleted);
   const [shown, ...hidden] = sides;
@@ -60,33 +64,50 @@ export function planDocumentOverwrite(
   if (winner === undefined)
     return shown ? { outcome: 'removed', edits: [ofAllSides] } : { outcome: undefined, edits: [] };
 
-  const wanted = losers.map(contentOf);
-  const closed = surplusSides(hidden, wanted);
-  const kept = new Set(hidden.map(({ content }) => content));
-  const lacksSide = wanted.some((content) => !kept.has(content));
   const isSame = shown?.content === contentOf(winner);
-  if (isSame && closed.length === 0) return { outcome: 'unchanged', edits: [], lacksSide };
+  // A new edit of the winner would end a losing side that has a time, so that side has to come back without one.
+  const mayStay = (loser: BackupLeafRevision) =>
+    isSame || !hasLastWriteWins || editTimeOfHlcStamp(stampOfBackupLeaf(loser)) === undefined;
+  const { lacking, surplus } = matchLosingSides(losers, hidden, mayStay);
+  const reopens = new Set(revivesPurged || has_purged_loser === false ? lacking.filter(({ damage }) => !damage) : []);
+  const ofLosers = { reopens, lacksSide: reopens.size < lacking.length };
+  if (isSame && surplus.length + reopens.size === 0) return { outcome: 'unchanged', edits: [], ...ofLosers };
   if (backed_up === 'purged' && !revivesPurged) return { outcome: 'purged', edits: [] };
 
   const isBehind =
     backed_up !== 'known' && tombstone === undefined && sides.every(({ rev }) => winner.path.includes(rev));
   if (isBehind && mayJoin) return { outcome: shown ? 'overwritten' : 'restored', joinsRevisions: true, edits: [] };
-  if (shown === undefined) return { outcome: 'revived', edits: [ofAllSides], lacksSide };
-  if (closed.length === hidden.length) return { outcome: 'overwritten', edits: [ofAllSides], lacksSide };
-  const deletions = closed.map(({ rev }) => ({ deletes: true, base: rev }));
-  const edits = isSame ? deletions : [...deletions, { deletes: false, base: shown.rev }];
-  return { outcome: 'overwritten', edits, lacksSide, editsBesideSide: !isSame };
+  if (shown === undefined) return { outcome: 'revived', edits: [ofAllSides], ...ofLosers };
+  const keepsWinner = isSame && (reopens.size === 0 || winsAgainstReopenedSides(shown.rev));
+  return { outcome: 'overwritten', edits: editsOfLiveDocument(ofAllSides, surplus, keepsWinner), ...ofLosers };
 }
 
-/** Sides may have equal contents, and each wanted content keeps only one side. */
-function surplusSides(sides: PresentDocument['sides'], wanted: readonly string[]): PresentDocument['sides'] {
-  const counts = new Map<string, number>();
-  for (const content of wanted) counts.set(content, (counts.get(content) ?? 0) + 1);
-  return sides.filter(({ content }) => {
-    const count = counts.get(content) ?? 0;
-    counts.set(content, count - 1);
-    return count <= 0;
-  });
+/** One edit replaces all sides, unless a losing side stays. */
+function editsOfLiveDocument(
+  ofAllSides: Required<OverwriteEdit>,
+  surplus: readonly string[],
+  keepsWinner: boolean,
+): readonly OverwriteEdit[] {
+  if (keepsWinner && surplus.length === 0) return [];
+  if (surplus.length === ofAllSides.sides.length - 1) return [ofAllSides];
+  const deletions = surplus.map((base) => ({ deletes: true, base }));
+  return keepsWinner ? deletions : [...deletions, { deletes: false, base: ofAllSides.base }];
+}
+
+/** Sides may have equal contents, and each side of the backup keeps only one present side. */
+function matchLosingSides(
+  losers: readonly BackupLeafRevision[],
+  present: PresentDocument['sides'],
+  mayStay: (loser: BackupLeafRevision) => boolean,
+) {
+  const unmatched = new Map(present.map(({ content }) => [content, [] as string[]]));
+  for (const { content, rev } of present) unmatched.get(content)!.push(rev);
+  const lacking: BackupLeafRevision[] = [];
+  for (const loser of losers) {
+    const kept = mayStay(loser) ? unmatched.get(contentOf(loser))?.shift() : undefined;
+    if (kept === undefined) lacking.push(loser);
+  }
+  return { lacking, surplus: [...unmatched.values()].flat() };
 }
 
 function contentOf(leaf: BackupLeafRevision): string {

@@ -1,0 +1,46 @@
+/**
+ * Makes the revision with which `tercet restore --overwrite` brings back a losing side of a conflict. The side's own revision cannot
+ * return, because the graph knows that it was replaced.
+ *
+ *     O ── A ── resolved ── A'
+ *      └── Z ──┘
+ *               (unknown) ── Z'
+ *
+ * The new revision has an unknown parent and no time. So no rule can tell what it has changed: it changes no field of the winner, its
+ * counters are not added, and it waits for a person. A first revision would be merged, as a document that was created twice.
+ */
+
+import { randomBytes } from 'node:crypto';
+import { compareRevisions, type RevisionId } from '../../../core/document/graph/revision.ts';
+import {
+  encodeHlcStampAuthor,
+  type HlcStamp,
+  parseHlcStamp,
+  parseHlcStampAuthor,
+} from '../../../core/document/hlc-stamp.ts';
+import { ownFieldIfJsonObject } from '../../../core/document/json/json-values.ts';
+import { withoutTextHistory } from '../../../storage/database/restored-content.ts';
+import { type BackupLeafRevision, backupRevisionToNewEditJson } from './documents.ts';
+
+/** Any edit wins against such a revision. One more zero would make it a derived tombstone. */
+const losingPrefix = `2-${'0'.repeat(15)}1`;
+
+export function winsAgainstReopenedSides(revision: string): boolean {
+  return compareRevisions(revision as RevisionId, (losingPrefix + 'f'.repeat(16)) as RevisionId) > 0;
+}
+
+export function stampOfBackupLeaf({ origin }: BackupLeafRevision): HlcStamp | undefined {
+  return parseHlcStamp(ownFieldIfJsonObject(origin, 'stamp'));
+}
+
+/** The id is random, because somebody may have deleted the side that an earlier overwrite has brought back. */
+export function reopenSide(leaf: BackupLeafRevision): Pick<BackupLeafRevision, 'origin' | 'text'> {
+  const revision = losingPrefix + randomBytes(8).toString('hex');
+  const stamp = stampOfBackupLeaf(leaf);
+  // The conflict still names the side's author, but a time of arrival does not count for `last-write-wins`.
+  const node = stamp && encodeHlcStampAuthor({ ...parseHlcStampAuthor(stamp), isArrivalTime: true });
+  return {
+    text: withoutTextHistory(backupRevisionToNewEditJson(leaf, revision)),
+    origin: { stamp: stamp && { ...stamp, node } },
+  };
+}
