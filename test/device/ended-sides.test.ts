@@ -6,6 +6,7 @@ import { limits } from '../../src/core/config/config.ts';
 import { type RevisionId, revisionDigestOf } from '../../src/core/document/graph/revision.ts';
 import { derivedTombstoneIdOf } from '../../src/core/document/graph/tree-projection.ts';
 import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
+import { collect } from '../client/scene.ts';
 import { LoneNode } from './lone-node.ts';
 import { type Note, patch } from './world.ts';
 
@@ -110,8 +111,9 @@ it.each(strategies)(
           return revisionOf(id, [kind === 'ended' ? endOf(`2-s${at}`) : `t${at}`, `s${at}`, 'root'], fields);
         });
         const refused = (await push(docs)).map(({ rev }) => rev);
-        const isHeld = kinds.includes('refused') || kinds.every((kind) => kind === 'ended');
-        const expected = docs.filter((_, at) => isHeld && kinds[at] !== 'live').map(({ _rev }) => _rev);
+        const isHeld = kinds.includes('refused') || !kinds.some((kind) => kind !== 'ended');
+        const passes = (kind: string) => !isHeld || kind === 'live' || (kind === 'deleted' && kinds.includes('live'));
+        const expected = docs.filter((_, at) => !passes(kinds[at]!)).map(({ _rev }) => _rev);
         expect(refused.sort()).toEqual(expected.sort());
         expect((await world.sidesOf(id)).length > 0).toBe(isHeld || kinds.includes('live'));
       });
@@ -134,12 +136,12 @@ it('a request keeps the order of a deletion and a new beginning, and ends a side
   expect(await world.sidesOf('b')).toMatchObject([{ _rev: '200-r0' }]);
 });
 
-it('a request deletes a document whose last edit is refused', async () => {
+it.each([{ text: 'hot' }, { _unknown: 1 }])('a request deletes a document whose edit %j is refused', async (fields) => {
   const world = await LoneNode.withNotes({});
   await world.post('/notes', { _id: '_design/v', validate_doc_update });
   const docs = [
     revisionOf('a', ['a']),
-    revisionOf('a', ['b', 'a'], { text: 'hot' }),
+    revisionOf('a', ['b', 'a'], fields),
     revisionOf('a', ['c', 'b', 'a'], { _deleted: true }),
   ];
   await world.post('/notes/_bulk_docs', { new_edits: false, docs });
@@ -210,6 +212,49 @@ it.each(
     expect([await remote.get('a'), await notes.get('a')]).toMatchObject([{ title: 'tea' }, { title: 'tea' }]);
     await notes.retry(notes.sync.refused[0]!);
     await notes.synced();
-    expect(await world.sidesOf('a')).toMatchObject([{ title: 'coffee' }]);
+    expect(await remote.get('a')).toMatchObject({ title: 'coffee' });
   },
 );
+
+it.each(['sent', 'unsent'])(
+  "a device's %s deletion of one side waits for the side that a restore has lost",
+  async (state) => {
+    const world = await LoneNode.withNotes({});
+    const push = (title: string) =>
+      world.post('/notes/_bulk_docs', { new_edits: false, docs: [revisionOf('a', [title], { title })] });
+    for (const title of ['coffee', 'tea']) await push(title);
+    const { notes, offline } = world.phone('notes');
+    await notes.synced();
+    const removeLoser = async () => notes.remove((await collect(notes.conflicts()))[0]!.sides[1]!.document);
+    if (state === 'sent') await removeLoser().then(() => notes.synced());
+    await offline(async () => {
+      if (state === 'unsent') await removeLoser();
+      await world.client.deleteDatabase('notes');
+      await world.client.createDatabase('notes');
+      await push('coffee');
+    });
+    await notes.synced();
+    for (const [error, ...titles] of [
+      ['forbidden', 'coffee'],
+      ['lost', 'tea', 'coffee'],
+      ['forbidden', 'tea'],
+    ]) {
+      await notes.retry(notes.sync.refused.find((each) => each.error === error)!);
+      await notes.synced();
+      expect(await world.sidesOf('a')).toMatchObject(titles.map((title) => ({ title })));
+    }
+  },
+);
+
+it('a filter that passes only the end of a side deletes nothing, and leaves nothing missing', async () => {
+  const world = await LoneNode.withNotes({});
+  await world.client.createDatabase('source');
+  await world.post('/source', { _id: '_design/f', filters: { f: 'function (doc) { return !doc.text; }' } });
+  const end = revisionOf('a', [endOf('1-a'), 'a'], { _deleted: true });
+  for (const docs of [[revisionOf('a', ['a'])], [revisionOf('a', ['b'], { text: 'hot' }), end]]) {
+    await world.post('/source/_bulk_docs', { new_edits: false, docs });
+    const answer = await world.post('/_replicate', { source: 'source', target: 'notes', filter: 'f/f' });
+    expect(answer).not.toHaveProperty('missing');
+    expect(await world.sidesOf('a')).toMatchObject([{ _rev: '1-a' }]);
+  }
+});

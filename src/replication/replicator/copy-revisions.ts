@@ -3,6 +3,7 @@
  * and a retry of missing documents takes them together.
  */
 
+import { isEndOfSide } from '../../storage/database/admission/ends-of-sides.ts';
 import type { ReplicationJobStats } from './core/replicator-model.ts';
 import type { ReplicationEndpoints } from './create-endpoints.ts';
 import {
@@ -28,7 +29,11 @@ export async function compareChangeRows(
   signal: AbortSignal,
 ) {
   const named = new Map<string, readonly string[]>();
-  for (const { id, revisions } of rows) named.set(id, [...(named.get(id) ?? []), ...revisions]);
+  for (const { id, revisions } of rows) {
+    // A filter may pass the end of a side without its merge. That is no deletion of the document.
+    if (revisions.every((revision) => isEndOfSide({ id, revision }))) continue;
+    named.set(id, [...(named.get(id) ?? []), ...revisions]);
+  }
   const [lacking] = await Promise.all([target.missingRevisions(named, signal), verifyMergeSettings?.(signal)]);
   signal.throwIfAborted();
   return { lacking, revisionsChecked: countRevisions(named), revisionsMissing: countRevisions(lacking) };

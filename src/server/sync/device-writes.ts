@@ -7,8 +7,8 @@
  * A merge with `attachments` names the SHA-256 of each. The device made the revision 3-d of the document `tea` five
  * seconds before it sent the request. The key `marks` of this format has the field versions, named like the ages.
  * With `"fields":true` the device says that it knows the setting of this name. `instance` names the database from which it has
- * last pulled. A delta brings its own age and field versions (pushed-deltas.ts). For a document in which the device ends a side,
- * `leaves` names the leaves that it has from nodes.
+ * last pulled. A delta brings its own age and field versions (pushed-deltas.ts). For the tombstone of one side of a conflict,
+ * `leaves` has the leaves on which it relies, also named like the ages.
  */
 
 import { usesLogReplication } from '../../core/config/strategies.ts';
@@ -26,7 +26,7 @@ import { revisionDigestUnderRules, wasMadeUnderFieldRules } from '../../core/doc
 import { fieldVersionsLengthMax } from '../../core/document/merge/field-versions.ts';
 import { failure } from '../../core/errors/errors.ts';
 import { sha256Digest128 } from '../../core/runtime/digest.ts';
-import { isEndOfSide, reliedOnRevisionsMax } from '../../storage/database/admission/ends-of-sides.ts';
+import { reliedOnRevisionsMax } from '../../storage/database/admission/ends-of-sides.ts';
 import type { Database } from '../../storage/database/database.ts';
 import type { EditOutcome, ReplicatedRevision } from '../../storage/database/model.ts';
 import { purgeNames } from '../../storage/database/writing/purge-fence.ts';
@@ -44,7 +44,7 @@ export interface DeviceUploadMetadata {
   /** The age and the field versions that were sent for a revision and an id, unchecked. */
   readonly factsOf: (key: string) => { readonly age: unknown; readonly marks: unknown };
   /** @throws TercetError `bad_request` */
-  readonly leavesOf: (id: string) => readonly RevisionId[];
+  readonly leavesOf: (key: string) => readonly RevisionId[];
   readonly knowsFields: boolean;
 }
 
@@ -75,7 +75,7 @@ export function parseDeviceUploadMetadata(
     user: exchange.principal.name ?? (typeof author === 'string' ? author : undefined),
     merges: new Map(merges.map(([revision, merge]) => [revision, parseMerge(merge)])),
     factsOf: (key) => ({ age: ownJsonField(ages, key), marks: ownJsonField(fieldVersions, key) }),
-    leavesOf: (id) => parseLeaves(ownJsonField(leaves, id) ?? []),
+    leavesOf: (key) => parseLeaves(ownJsonField(leaves, key) ?? []),
     knowsFields: ownJsonField(device, 'fields') === true,
   };
 }
@@ -87,7 +87,7 @@ function isRevision(value: unknown): value is RevisionId {
 function parseLeaves(value: unknown): readonly RevisionId[] {
   const leaves = Array.isArray(value) ? value.slice(0, reliedOnRevisionsMax) : undefined;
   if (leaves?.every(isRevision)) return leaves;
-  throw failure('bad_request', 'The leaves of a document must be a list of revisions.');
+  throw failure('bad_request', 'The leaves of a tombstone must be a list of revisions.');
 }
 
 function parseMerge(value: unknown): Merge {
@@ -123,7 +123,8 @@ export async function insertDeviceRevisions(
   const stamp = { ms: Math.floor(clock.now() - (clock.monotonic() - startedAtMs)), counter: 0, node };
   const rule = database.resolver();
   const withOrigin = (each: ReplicatedRevision): ReplicatedRevision => {
-    const { age, marks: fieldVersions } = factsOf(`${each.revision} ${each.id}`);
+    const key = `${each.revision} ${each.id}`;
+    const { age, marks: fieldVersions } = factsOf(key);
     const ageMs = typeof age === 'number' ? age : undefined;
     return {
       ...each,
@@ -132,7 +133,7 @@ export async function insertDeviceRevisions(
       // Like a node's deletion, that of a device may win only if it was made under the rule.
       ageMs: !each.deleted || rule === 'last-write-wins' ? ageMs : undefined,
       parents: provenParents(each, merges.get(each.revision)),
-      reliesOn: isEndOfSide(each) ? withoutPurged(database, each.id, leavesOf(each.id)) : undefined,
+      reliesOn: each.deleted ? withoutPurged(database, each.id, leavesOf(key)) : undefined,
       marks: rule === 'last-write-wins' ? undefined : fieldVersionsFor(each, fieldVersions),
     };
   };
@@ -160,8 +161,7 @@ function wasPurgedSince(database: Database, { from, id, revision }: ReplicatedRe
 
 /** If the end of a side were refused, the device would send that side, with the content that was purged. */
 function withoutPurged(database: Database, id: string, leaves: readonly RevisionId[]): readonly RevisionId[] {
-  const fences = database.purgeFencesOf(id);
-  return leaves.filter((leaf) => !fences.some((fence) => purgeNames(fence, leaf)));
+  return leaves.filter((leaf) => !database.purgeFencesOf(id).some((fence) => purgeNames(fence, leaf)));
 }
 
 /** A merge ignores field versions that it cannot read, so only their size counts here. */

@@ -45,6 +45,8 @@ export interface DeviceDocumentVersion extends SyncedRevision {
   readonly isMerge?: boolean | undefined;
   /** A deletion that left no side here: it was meant for the document, and not for one side of a conflict. */
   readonly endsAll?: boolean | undefined;
+  /** Only of the tombstone of one side: the best sides that stayed. A node that has lost them must not delete the document. */
+  readonly keeps?: readonly RevisionId[] | undefined;
   /** The other sides of a conflict that the person's edit or deletion has taken along. */
   readonly ends?: readonly RevisionId[];
   /** Under `last-write-wins`: it repeats a revision that a node has, and must not count as later than that one. */

@@ -14,7 +14,7 @@ import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import type { KnownWrite } from '../../../core/document/merge/edit-field-versions.ts';
 import { revisionDigestUnderRules } from '../../../core/document/merge/field-rule-flags.ts';
 import { fieldVersionsForLocalEdit } from '../../../core/document/merge/recorded-field-versions.ts';
-import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
+import { liveLeafRevisionsOf, parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,
@@ -38,6 +38,8 @@ export interface DeviceEdit {
   readonly isUpgrade?: boolean;
   /** See returned-values.ts. */
   readonly knownWrites?: readonly KnownWrite[];
+  /** Those of a refused deletion of one side. Its retry means no more than that side, even if the others are gone. */
+  readonly keeps?: DeviceDocumentVersion['keeps'];
 }
 
 export interface DeviceEditResult {
@@ -47,6 +49,8 @@ export interface DeviceEditResult {
 
 /** As on a node that has the default limit. */
 const depthMax = 256;
+/** A node looks at no more sides for one tombstone. */
+const keptSidesMax = 32;
 
 export const encodeUtf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 export const decodeUtf8 = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
@@ -107,10 +111,14 @@ export function addUnsentRevision(
   if (findRevisionGraphNode(before, rev)) return entry;
   const node = { revision: rev, parents: normalizeRevisionParents(parents), deleted, stored: false };
   const graph = unionRevisionGraphs(before, buildRevisionGraph([node]));
-  const endsAll = graph.leaves[0]!.deleted || undefined;
+  // A rule's tombstone goes in one request with the unsent sides, and a draft's next save may still replace one of those.
+  const isNamed = (side: RevisionId) => !(ofMerge && entry.unsent?.includes(side));
+  const others = deleted ? liveLeafRevisionsOf(graph).filter(isNamed).slice(0, keptSidesMax) : [];
+  const keeps = others.length > 0 ? others : made.keeps;
+  const endsAll = (graph.leaves[0]!.deleted && !keeps) || undefined;
   const mayBeRedone = isOutOfTouch && !rules && !ofMerge && !deleted && parents.length < 2;
   const unoffered = mayBeRedone ? (findRevisionInDeviceEntry(entry, parents[0])?.unoffered ?? 0) + 1 : undefined;
-  const version = { rev, body, attachments, user, ms, isOwn: true, draft, endsAll, formerRev, unoffered };
+  const version = { rev, body, attachments, user, ms, isOwn: true, draft, endsAll, formerRev, keeps, unoffered };
   const grown = { ...entry, versions: [...entry.versions, version] };
   const added = ofMerge ?? {
     marks: recordsFieldVersions(context) ? fieldVersionsOfEdit(grown, graph, [rev, made], context) : undefined,

@@ -52,12 +52,14 @@ export function reconcileLostRevisions(
   const lacks = (revision: RevisionId) => !findRevisionGraphNode(theirs, revision) && generationOf(revision) > stemmed;
   const own: RevisionId[] = [];
   const refused = [...(entry.refused ?? [])];
-  let { isParty } = entry;
+  let { isParty, keptApart } = entry;
   for (const leaf of ours.leaves) {
     const { deleted, revision: rev } = leaf;
     if (entry.unsent?.includes(rev) || !lacks(rev) || (removed?.includes(rev) ?? purged === 'yes')) continue;
     // A descendant is kept as lost already.
     if (entry.refused?.some(({ history }) => history?.split(' ').includes(rev))) continue;
+    // The node may have refused the end of another side only for lack of this one.
+    keptApart = undefined;
     const version = findRevisionInDeviceEntry(entry, rev);
     // The side that has its content may be lost too. Alone, this tombstone would delete the document.
     if (looksLikeDerivedTombstone(rev)) isParty ||= version?.isOwn;
@@ -79,15 +81,12 @@ export function reconcileLostRevisions(
     }
   }
   // An edit that is due again may have lost its content to later versions. As a leaf, it would hide the node's version.
-  const hasContent = (rev: RevisionId) =>
+  const canBeSent = (rev: RevisionId) =>
     findRevisionInDeviceEntry(entry, rev) || findRevisionGraphNode(ours, rev)?.deleted;
-  // An unsent end of a side may rely on a version that is set aside.
-  const hasLostVersion = refused.some(({ error }) => error === 'lost');
-  const canBeSent = (rev: RevisionId) => hasContent(rev) && !(hasLostVersion && looksLikeDerivedTombstone(rev));
   const graph = pathsOf(ours, new Set([...(entry.unsent?.filter(canBeSent) ?? []), ...own]), stemmed);
   // The person stops seeing these values. If they return, a save that was made without them must not replace them.
   const ownWrites = entry.ownWrites?.filter(([, { rev }]) => !lacks(rev) || findRevisionGraphNode(graph, rev));
-  const next = requeueLostRevisions({ ...entry, isParty, ownWrites, refused }, own);
+  const next = requeueLostRevisions({ ...entry, isParty, keptApart, ownWrites, refused }, own);
   return history ? { ...next, history: formatRevisionHistory(graph.nodes) } : replaceDeviceEntryGraph(next, graph);
 }
 

@@ -38,8 +38,6 @@ export interface DocumentPushOffer {
   readonly id: string;
   readonly unsent: readonly RevisionId[];
   readonly revisions: readonly DocumentPushOfferRevision[];
-  /** Only beside the end of a side: the leaves that nodes have had. One of them may have the side's changes, and a restore may have lost it. */
-  readonly leaves?: readonly RevisionId[] | undefined;
 }
 
 export type PushRefusal = Pick<RefusedDocumentVersion, 'error' | 'reason'>;
@@ -55,19 +53,19 @@ export function freezeDraftRevisions(entry: DeviceDocumentEntry): DeviceDocument
 
 export function buildDocumentPushOffer(entry: DeviceDocumentEntry): DocumentPushOffer {
   const graph = parseRevisionHistory(entry.history);
+  const hasDeletedAll =
+    entry.sides === 0 && entry.versions.some(({ endsAll, rev }) => endsAll && entry.unsent?.includes(rev));
   const revisions = unsentRevisionsToPush(graph, entry).map((node) => ({
     // Only a tombstone is offered again after its version has gone.
     ...(findRevisionInDeviceEntry(entry, node.revision) ?? { rev: node.revision, body: '{}' }),
     ...node,
     path: revisionPathOf(graph, node.revision),
+    ...(hasDeletedAll && { keeps: undefined }),
   }));
-  const isAtNodes = (leaf: RevisionId) => !looksLikeDerivedTombstone(leaf) && !entry.unsent?.includes(leaf);
-  const endsSide = entry.unsent?.some(looksLikeDerivedTombstone);
   return {
     id: entry.id,
     unsent: entry.unsent ?? [],
     revisions: revisions.filter(({ deleted, rev }) => deleted || findRevisionInDeviceEntry(entry, rev)),
-    leaves: endsSide ? graph.leaves.map(({ revision }) => revision).filter(isAtNodes) : undefined,
   };
 }
 

@@ -28,15 +28,15 @@ export async function buildPushRequestBody(
   const note = (kind: 'ages' | 'leaves' | 'marks' | 'merges', key: string, value: unknown) => {
     if (value !== undefined) device[kind] = Object.assign(device[kind] ?? {}, { [key]: value });
   };
-  for (const { id, leaves } of offers) note('leaves', id, leaves);
   const documents = rows.flatMap(([id, revision, attached]) => {
-    const { attachments = [], body, deleted, delta, marks, parents, path, rev } = revision;
+    const { attachments = [], body, deleted, delta, keeps, marks, parents, path, rev } = revision;
     const age = editAgeMsOf(revision, nowMs);
     if (parents.length > 1)
       note('merges', rev, {
         parents,
         attachments: Object.fromEntries(attachments.map(({ blob, name }) => [name, blob])),
       });
+    note('leaves', `${rev} ${id}`, keeps);
     if (!delta) {
       note('ages', `${rev} ${id}`, age);
       note('marks', `${rev} ${id}`, marks);

@@ -1,10 +1,12 @@
 /** HTTP handler (routes.ts) of `_bulk_docs`: writes many edits or replicated revisions. Each may fail by itself. */
 
 import { limits } from '../../../core/config/config.ts';
+import { parseRevision, type RevisionId } from '../../../core/document/graph/revision.ts';
 import { isJsonObject, type JsonObject } from '../../../core/document/json/json-values.ts';
 import { failure, TercetError, toUnknownOutcomeError } from '../../../core/errors/errors.ts';
 import { BoundedTaskGroup } from '../../../core/runtime/bounded-concurrency.ts';
 import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
+import { isEndOfSide } from '../../../storage/database/admission/ends-of-sides.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { AttachmentEdit, DocumentEdit, ReplicatedRevision } from '../../../storage/database/model.ts';
 import { parseRevisionOrigin, withForeignOrigin } from '../../../storage/database/writing/foreign-origin.ts';
@@ -73,6 +75,8 @@ type PreparedRow =
 interface FinishedRow {
   readonly kind: 'finished';
   readonly result: RowResult;
+  /** The document of a failed row. */
+  readonly value?: JsonObject | undefined;
 }
 
 type RowResult =
@@ -231,7 +235,7 @@ function parseReplicated(exchange: HttpExchange, rawRow: RawRow): Row {
     return row;
   } catch (error) {
     if (typeof id !== 'string' || !(error instanceof TercetError) || error.status >= 500) throw error;
-    return { kind: 'finished', result: { kind: 'failed', id, error } };
+    return { kind: 'finished', result: { kind: 'failed', id, error }, value: object };
   }
 }
 
@@ -266,7 +270,8 @@ async function prepare(exchange: HttpExchange, database: Database, row: Row, new
   } catch (error) {
     // An error from 500 up is the node's fault, not the document's, and so ends the whole request. A full database is neither.
     if (!(error instanceof TercetError) || (error.status >= 500 && error.code !== 'quota_exceeded')) throw error;
-    return { kind: 'finished', result: { kind: 'failed', id, error } };
+    const value = row.kind === 'document' ? row.value : undefined;
+    return { kind: 'finished', result: { kind: 'failed', id, error }, value };
   }
 }
 
@@ -299,24 +304,36 @@ async function insert(
   { device, origins }: ReplicationMetadata,
 ): Promise<RowResult[]> {
   const failed: RowResult[] = [];
+  const refused = new Map<string, readonly RevisionId[] | undefined>();
   const revisions: ReplicatedRevision[] = [];
   for (const [index, row] of prepared.entries()) {
     if (row.kind === 'ready') {
       const revision = buildReplicatedRevision(exchange, row.incoming, row.attachments);
       revisions.push(withForeignOrigin(database, revision, parseRevisionOrigin(origins[index])));
-    } else if (row.result.kind === 'failed') failed.push(row.result);
+    } else if (row.result.kind === 'failed') {
+      failed.push(row.result);
+      refused.set(row.result.id, liveRevisionsOf(row) ?? refused.get(row.result.id));
+    }
     const pause = yieldIfTimeSliceOver(exchange.tenant);
     if (pause !== undefined) await pause;
   }
-  // These failures name no revision, so each also answers for the tombstones of its document (admission/ends-of-sides.ts).
-  const refused = new Set(failed.map(({ id }) => id));
-  const taken = revisions.filter(({ deleted, id }) => !(deleted && refused.has(id)));
+  // These failures name no revision, so each answers for its whole document, whose tombstones may rely on it.
+  const taken = revisions.flatMap((each) => {
+    if (!each.deleted || !refused.has(each.id)) return each;
+    return isEndOfSide(each) ? [] : { ...each, reliesOn: refused.get(each.id) };
+  });
   if (taken.length === 0) return failed;
   const inserting =
     device === undefined
       ? database.insert(taken, exchange.writeOptions)
       : insertDeviceRevisions(exchange, database, device, taken);
-  return [...failed, ...(await inserting)];
+  return [...failed, ...(await inserting).filter(({ id }) => !refused.has(id))];
+}
+
+function liveRevisionsOf({ value = {} }: FinishedRow): readonly RevisionId[] | undefined {
+  const [named, deleted] = [ownJsonField(value, '_rev'), ownJsonField(value, '_deleted')];
+  const revision = typeof named === 'string' && deleted !== true ? parseRevision(named) : undefined;
+  return revision && [revision];
 }
 
 /** The revision of each document that names one, so that a replicator's log can say which revision was refused. */

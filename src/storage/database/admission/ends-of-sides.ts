@@ -7,15 +7,20 @@
  *
  * A tombstone does not name the revision. So the database takes a client's tombstone only if it has
  * 1. the live revisions of the document that came in the same request, and that the tombstone may rely on,
- * 2. for an end from a device, the leaves that this device has from nodes, and
+ * 2. the leaves that a device names for it, and
  * 3. for an end of a live leaf, some leaf into which that side may have gone.
  *
- * The write batch checks this, so a tombstone and its revision still arrive together, and no rule merges the side in between.
+ * A person's deletion also passes while another side stays, because it may free a full database or replace a wrong winner.
+ * The write batch checks the rules, so a tombstone and its revision still arrive together, and no rule merges the side in between.
  * The replicator keeps rule 1 across its requests.
  */
 
 import { generationOf, type RevisionId, revisionDigestOf } from '../../../core/document/graph/revision.ts';
-import { findRevisionGraphNode, type RevisionGraph } from '../../../core/document/graph/revision-graph.ts';
+import {
+  findRevisionGraphNode,
+  type RevisionGraph,
+  type RevisionGraphNode,
+} from '../../../core/document/graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../../../core/document/graph/tree-projection.ts';
 import { pushedAncestorsOf } from '../../../core/document/merge/pushed-revision.ts';
 import { failure, type TercetError, toUnknownOutcomeError } from '../../../core/errors/errors.ts';
@@ -45,7 +50,7 @@ function mayRelyOn(tombstone: NamedRevision, generation: number): boolean {
   return !isEndOfSide(tombstone) || generation >= generationOf(tombstone.revision as RevisionId) - 1;
 }
 
-function groupByDocument<Revision extends NamedRevision>(revisions: readonly Revision[]): Revision[][] {
+export function groupByDocument<Revision extends NamedRevision>(revisions: readonly Revision[]): Revision[][] {
   const groups = new Map<string, Revision[]>();
   for (const each of revisions) {
     if (!groups.has(each.id)) groups.set(each.id, []);
@@ -93,13 +98,15 @@ export async function insertWithGuardedTombstones(
   const errors = new Map<string, TercetError | undefined>();
   const outcomes: EditOutcome[] = [];
   const early: ReplicatedRevision[] = [];
-  for (const [at, outcome] of (await insert(guarded)).entries()) {
+  const first = await insert(guarded);
+  const written = new Set(first.flatMap(({ id, kind }) => (kind === 'written' ? id : [])));
+  for (const [at, outcome] of first.entries()) {
     const { id, reliesOn = [], revision } = guarded[at]!;
     const cause = reliesOn.map((each) => errors.get(`${each} ${id}`)).find(Boolean);
     const error = outcome.kind === 'failed' ? (cause ?? outcome.error) : undefined;
     errors.set(`${revision} ${id}`, error);
-    // A written revision may be stemmed already, or have had a second validation after its tombstone's turn.
-    if (error === loneTombstoneError)
+    // A written revision may be stemmed already, or have had its turn after the tombstone.
+    if (error === loneTombstoneError && written.has(id))
       early.push({ ...guarded[at]!, reliesOn: reliesOn.filter((each) => !errors.has(`${each} ${id}`)) });
     else outcomes.push(error ? { kind: 'failed', id, revision, error } : outcome);
   }
@@ -126,22 +133,20 @@ function withGuardedTombstones(ofDocument: readonly ReplicatedRevision[]): reado
 
 /** Checks a new tombstone within its batch. */
 export function checkLoneTombstone(graph: RevisionGraph, arrival: ReplicatedRevision): TercetError | undefined {
-  const { reliesOn } = arrival;
+  const { path, reliesOn } = arrival;
   if (reliesOn === undefined) return undefined;
-  const isLone =
-    reliesOn.some((revision) => findRevisionGraphNode(graph, revision) === undefined) ||
-    (isEndOfSide(arrival) && endsSideWithoutSuccessor(graph, arrival));
+  const isAncestor = (revision: RevisionId) =>
+    path.ids[path.start - generationOf(revision)] === revisionDigestOf(revision);
+  const lacksRevision = reliesOn.some((each) => !isAncestor(each) && !findRevisionGraphNode(graph, each));
+  const endsLiveLeaf = () => graph.leaves.some(({ deleted, revision }) => !deleted && isAncestor(revision));
+  const staysAlive = ({ deleted, revision }: RevisionGraphNode) => !deleted && !isAncestor(revision);
+  // A deletion stands for its parent.
+  const mayHaveSide = ({ deleted, revision }: RevisionGraphNode) =>
+    mayRelyOn(arrival, generationOf(revision) - Number(deleted)) &&
+    !looksLikeDerivedTombstone(revision) &&
+    !isAncestor(revision);
+  const isLone = isEndOfSide(arrival)
+    ? lacksRevision || (!graph.leaves.some(mayHaveSide) && endsLiveLeaf())
+    : lacksRevision && !graph.leaves.some(staysAlive) && endsLiveLeaf();
   return isLone ? loneTombstoneError : undefined;
-}
-
-/** Rule 3. A deletion stands for its parent. */
-function endsSideWithoutSuccessor({ leaves }: RevisionGraph, end: ReplicatedRevision): boolean {
-  const isEnded = (leaf: RevisionId) => end.path.ids[end.path.start - generationOf(leaf)] === revisionDigestOf(leaf);
-  const hasSuccessor = leaves.some(
-    ({ deleted, revision }) =>
-      mayRelyOn(end, generationOf(revision) - Number(deleted)) &&
-      !looksLikeDerivedTombstone(revision) &&
-      !isEnded(revision),
-  );
-  return !hasSuccessor && leaves.some(({ deleted, revision }) => !deleted && isEnded(revision));
 }
