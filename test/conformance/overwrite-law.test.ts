@@ -4,7 +4,7 @@
  * 1. Every replica, a device and a PouchDB show each document as the backup does.
  * 2. A document has exactly the losing sides that it had in the backup.
  * 3. A dry run writes nothing, and reports what the real run reports.
- * 4. A second run writes nothing.
+ * 4. A second run writes nothing. After further changes, it goes back again.
  */
 
 import { join } from 'node:path';
@@ -168,6 +168,12 @@ test.each(
 
     expect(await run(runRestoreCommand, '--overwrite')).not.toMatch(/set back|brought back|deleted|restored/);
     expect(await atRest(db)).toEqual(after);
+
+    for (let left = 8; left > 0; left--) await change(db, random);
+    await atRest(db);
+    await run(runRestoreCommand, '--overwrite');
+    const last = await atRest(db);
+    expect([byId(last), await losingSidesOf(db, last)]).toEqual([byId(before), losers]);
   },
   60_000,
 );

@@ -387,6 +387,32 @@ test.each([
   }
 });
 
+test.each(['single-leader', 'multi-leader', 'leaderless'])(
+  'a side that is back takes later votes in a %s database',
+  async (strategy) => {
+    await ask('PUT /prices', { replication: { strategy, fields: { votes: 'counter' } } });
+    const addChild = (parent: string, digest: string, fields: object) => {
+      const _revisions = { start: Number.parseInt(parent, 10) + 1, ids: [digest, parent.split('-')[1]] };
+      return ask('POST /prices/_bulk_docs', { docs: [{ _id: 'tea', _revisions, ...fields }], new_edits: false });
+    };
+    const contents = async () => (await sidesOf('prices')).map(({ title, votes }) => `${title} ${votes}`);
+    const first = await edit('/prices/tea', { title: 'green', votes: 1 });
+    for (const title of ['black', 'white']) await addChild(first, title, { title, votes: 1 });
+    await backUp();
+    await edit('/prices/tea', { votes: -5 });
+    await restore('--overwrite');
+    expect(await contents()).toEqual(['white 1', 'black 1']);
+
+    const [{ _rev: seenOffline }] = await sidesOf('prices');
+    await edit('/prices/tea', { votes: 101 });
+    await expect.poll(contents, soon).toEqual(['white 101', 'black 101']);
+    const sides = (await sidesOf('prices')).map(({ _rev }) => _rev);
+    await ask('POST /prices/_conflicts/tea', { sides, keep: sides[1] });
+    await addChild(seenOffline, 'late', { title: 'white', votes: 11 });
+    await expect.poll(contents, soon).toEqual(['black 111']);
+  },
+);
+
 test('a purged side comes back only with --revive, and behind the winner', async () => {
   await addSides('shop', { a: 1, b: 2 });
   await backUp();

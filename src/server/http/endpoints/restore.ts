@@ -8,6 +8,7 @@
  *     POST {"docs":[…],"origins":[{"stamp":…,"parents":…,"marks":…},…]}     joins revisions, and writes local documents
  *     POST {"docs":[…],"new_edits":true}                                     writes old contents as new revisions
  *     POST {"docs":[…],"new_edits":true,"origins":[{"sides":[…]},…]}         the same, in place of all sides of a conflict
+ *     POST {"docs":[…],"origins":[…],"reopens":true}                         joins losing sides, see conflicts/restored-sides.ts
  *     POST {"compare":{…}}                                                   see documents/restore-comparison.ts
  *
  * The answer lists the refused documents by their index in `docs`. One document may come as `multipart/related`, with its attachments.
@@ -26,6 +27,7 @@ import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import { failure, TercetError, toUnknownOutcomeError } from '../../../core/errors/errors.ts';
 import { BoundedTaskGroup } from '../../../core/runtime/bounded-concurrency.ts';
 import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
+import { forkRestoredSides } from '../../../storage/database/conflicts/restored-sides.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { BlobReference, DocumentEdit, EditOutcome, ReplicatedRevision } from '../../../storage/database/model.ts';
 import { isDesignDocId } from '../../../storage/database/writing/write-batch.ts';
@@ -126,6 +128,7 @@ async function restoreAll(
   if (documents.length > limits.bulkDocumentsMax) throw tooManyDocumentsError();
   await database.insertPurges(listIn(body, 'purges').map(parseRestoredPurge), exchange.writeOptions);
   const isEdit = ownJsonField(body, 'new_edits') === true;
+  const reopens = ownJsonField(body, 'reopens') === true;
   const refused: object[] = [];
   const writes = new Array<Write | undefined>(documents.length);
 
@@ -164,7 +167,7 @@ async function restoreAll(
   for (const isDesign of [true, false]) {
     const some = writes.filter((write): write is Write => write !== undefined && isDesignDocId(write.id) === isDesign);
     if (some.length === 0) continue;
-    const outcomes = await writeAll(exchange, database, some).catch((cause: unknown) => {
+    const outcomes = await writeAll(exchange, database, some, reopens).catch((cause: unknown) => {
       throw isBegun ? toUnknownOutcomeError(cause) : cause;
     });
     isBegun = true;
@@ -228,13 +231,14 @@ function withSides(edit: DocumentEdit, value: unknown): DocumentEdit {
   return { ...edit, idempotencyKey: 'restore', sides: origin.sides === undefined ? undefined : sides };
 }
 
-function writeAll(
+async function writeAll(
   { writeOptions }: HttpExchange,
   database: Database,
   writes: readonly Write[],
+  reopens: boolean,
 ): Promise<EditOutcome[]> {
   return writes.every((write) => 'path' in write)
-    ? database.insert(writes, writeOptions)
+    ? database.insert(reopens ? await forkRestoredSides(database, writes) : writes, writeOptions)
     : database.edit(writes as readonly DocumentEdit[], writeOptions);
 }
 

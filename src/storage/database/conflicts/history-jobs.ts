@@ -1,6 +1,6 @@
 /**
- * Runs a merge job (merge-jobs.ts) that reads the history of a document, for the background resolver and for the review of pushed
- * revisions. Only the job finds out which ancestors it needs, so it is repeated until it has them all.
+ * Runs a merge job (merge-jobs.ts) that reads the history of a document, for the background resolver, the review of pushed
+ * revisions and a restore. Only the job finds out which ancestors it needs, so it is repeated until it has them all.
  */
 
 import type { Database } from '../database.ts';
@@ -15,7 +15,7 @@ import {
   type MergeNeedsAncestorsResult,
 } from './merge-sides.ts';
 
-type HistoryJobName = 'mergeConflictSides' | 'reviewPushedRevision' | 'areLeavesSuperseded';
+type HistoryJobName = 'mergeConflictSides' | 'reviewPushedRevision' | 'areLeavesSuperseded' | 'forkIntoSides';
 
 interface HistoryJobOptions {
   readonly signal?: AbortSignal;

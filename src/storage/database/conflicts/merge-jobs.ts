@@ -4,6 +4,8 @@
  */
 
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
+import type { ResolvableLeaf } from '../../../core/document/merge/conflict-resolution.ts';
+import { forkIntoSides } from '../../../core/document/merge/forked-sides.ts';
 import {
   areLeavesSuperseded,
   type PushedRevision,
@@ -46,6 +48,8 @@ const jobs = {
     withUnpackedHistory(input, (context) => reviewPushedRevision(input.pushed, context)),
   areLeavesSuperseded: (input: ConflictMergeInput & { readonly ended: readonly RevisionId[] }) =>
     withUnpackedHistory(input, (context) => areLeavesSuperseded(input.ended, context)),
+  forkIntoSides: (input: ConflictMergeInput & { readonly losers: readonly ResolvableLeaf[] }) =>
+    withUnpackedHistory(input, (context) => forkIntoSides(input.losers, context)),
   formatConflictDifferences,
   hasFlaggedRichText,
   attachCrdtState: attachCrdtStateOrRefuse,

@@ -129,10 +129,10 @@ export class DatabaseOverwriter {
   }
 
   /** The database keeps its own settings, which may differ from those of the backup. */
-  async #hasLastWriteWins(): Promise<boolean> {
+  async #hasConflictRule(): Promise<boolean> {
     const path = `${adminDatabaseUrlPath(this.#options.name)}/_replication`;
     const { resolver } = await requestJsonWithRetry<BackupReplicationSettings>(this.#node, 'GET', path);
-    return resolver === 'last-write-wins';
+    return resolver === 'last-write-wins' || resolver === 'merge' || resolver === 'text';
   }
 
   async #beginDocument(id: string): Promise<void> {
@@ -183,11 +183,11 @@ export class DatabaseOverwriter {
     const { guard, isDryRun, revives } = this.#options;
     const [joins, edits, sides]: [Write[], Write[], Write[]] = [[], [], []];
     const again = new Set<PendingDocument>();
-    const hasLastWriteWins = documents.some((each) => losersOf(each).length > 0) && (await this.#hasLastWriteWins());
+    const hasConflictRule = documents.some((each) => losersOf(each).length > 0) && (await this.#hasConflictRule());
     for (const [at, present] of (await this.#fetchPresent(documents)).entries()) {
       const document = documents[at]!;
       const plan = planDocumentOverwrite(document.leaves, present, {
-        hasLastWriteWins,
+        hasConflictRule,
         mayJoin: isFirst,
         revivesPurged: revives,
       });
@@ -214,7 +214,7 @@ export class DatabaseOverwriter {
     await this.#write(edits, 'edits');
     await this.#write(
       sides.filter(([{ refusal }]) => refusal === undefined),
-      'revisions',
+      'sides',
     );
     const refused = documents.filter(({ outcome, refusal }) => refusal !== undefined && outcome !== 'refused');
     return [...new Set([...again, ...refused])];
@@ -231,7 +231,7 @@ export class DatabaseOverwriter {
     });
   }
 
-  async #write(writes: readonly Write[], kind: 'revisions' | 'edits'): Promise<void> {
+  async #write(writes: readonly Write[], kind: 'revisions' | 'edits' | 'sides'): Promise<void> {
     const isLong = ([, { contents }]: Write) => contents instanceof Blob;
     for (const some of [writes.filter((write) => !isLong(write)), ...writes.filter(isLong).map((write) => [write])]) {
       const payloads = some.map(([, payload]) => payload);

@@ -9,18 +9,17 @@
  *     A                    nothing, or an ancestor of A         joins the backup's revisions, which devices may have already
  *     A                    A was purged                         writes nothing, because somebody meant to erase it
  *     nothing              B, or B in conflict with C           writes a deletion, with all sides as its parents
- *     A in conflict with Z B in conflict with Z and C           writes A after B, deletes C, and leaves Z
+ *     A in conflict with Z B in conflict with Z and C           writes A after B, deletes C, and leaves Z unless a rule could change it
  *     A in conflict with Z B                                    writes A after B, and Z beside it (reopened-sides.ts)
  */
 
-import { editTimeOfHlcStamp } from '../../../core/document/hlc-stamp.ts';
 import {
   digestOfRestorableContent,
   type PresentDocument,
   withoutSharedTextState,
 } from '../../../storage/database/restored-content.ts';
 import { type BackupLeafRevision, backupRevisionBodyJson, type DocumentRestoreOutcome } from './documents.ts';
-import { stampOfBackupLeaf, winsAgainstReopenedSides } from './reopened-sides.ts';
+import { winsAgainstReopenedSides } from './reopened-sides.ts';
 
 export interface OverwriteEdit {
   /** Otherwise the edit has the content of the backup's winner. */
@@ -45,14 +44,14 @@ interface PlanOptions {
   readonly revivesPurged: boolean;
   /** False when the revisions have been sent before. A database that has forgotten their deletion does not show them. */
   readonly mayJoin: boolean;
-  readonly hasLastWriteWins: boolean;
+  readonly hasConflictRule: boolean;
 }
 
 /** @param leaves those of the backup, the winner first */
 export function planDocumentOverwrite(
   leaves: readonly BackupLeafRevision[],
   { backed_up, has_purged_loser, sides, tombstone }: PresentDocument,
-  { hasLastWriteWins, mayJoin, revivesPurged }: PlanOptions,
+  { hasConflictRule, mayJoin, revivesPurged }: PlanOptions,
 ): OverwritePlan {
   const [winner, ...losers] = leaves.filter(({ deleted }) => !deleted);
   const [shown, ...hidden] = sides;
@@ -65,12 +64,14 @@ export function planDocumentOverwrite(
     return shown ? { outcome: 'removed', edits: [ofAllSides] } : { outcome: undefined, edits: [] };
 
   const isSame = shown?.content === contentOf(winner);
-  // A new edit of the winner would end a losing side that has a time, so that side has to come back without one.
-  const mayStay = (loser: BackupLeafRevision) =>
-    isSame || !hasLastWriteWins || editTimeOfHlcStamp(stampOfBackupLeaf(loser)) === undefined;
+  const mayReturn = ({ damage }: BackupLeafRevision) => !damage && (revivesPurged || has_purged_loser === false);
+  // A rule may end a losing side beside a new edit of the winner, or give it that edit's changes. So the side is written anew.
+  const areAtRisk = hasConflictRule && !isSame;
+  const mayStay = (loser: BackupLeafRevision) => !areAtRisk || !mayReturn(loser);
   const { lacking, surplus } = matchLosingSides(losers, hidden, mayStay);
-  const reopens = new Set(revivesPurged || has_purged_loser === false ? lacking.filter(({ damage }) => !damage) : []);
-  const ofLosers = { reopens, lacksSide: reopens.size < lacking.length };
+  const reopens = new Set(lacking.filter(mayReturn));
+  const lacksSide = !(areAtRisk ? losers : lacking).every(mayReturn);
+  const ofLosers = { reopens, lacksSide };
   if (isSame && surplus.length + reopens.size === 0) return { outcome: 'unchanged', edits: [], ...ofLosers };
   if (backed_up === 'purged' && !revivesPurged) return { outcome: 'purged', edits: [] };
 

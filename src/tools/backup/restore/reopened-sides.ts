@@ -8,16 +8,12 @@
  *
  * The new revision has an unknown parent and no time. So no rule can tell what it has changed: it changes no field of the winner, its
  * counters are not added, and it waits for a person. A first revision would be merged, as a document that was created twice.
+ * Under `merge` and `text`, the node gives it a history if that is safe (database/conflicts/restored-sides.ts).
  */
 
 import { randomBytes } from 'node:crypto';
 import { compareRevisions, type RevisionId } from '../../../core/document/graph/revision.ts';
-import {
-  encodeHlcStampAuthor,
-  type HlcStamp,
-  parseHlcStamp,
-  parseHlcStampAuthor,
-} from '../../../core/document/hlc-stamp.ts';
+import { encodeHlcStampAuthor, parseHlcStamp, parseHlcStampAuthor } from '../../../core/document/hlc-stamp.ts';
 import { ownFieldIfJsonObject } from '../../../core/document/json/json-values.ts';
 import { withoutTextHistory } from '../../../storage/database/restored-content.ts';
 import { type BackupLeafRevision, backupRevisionToNewEditJson } from './documents.ts';
@@ -29,14 +25,10 @@ export function winsAgainstReopenedSides(revision: string): boolean {
   return compareRevisions(revision as RevisionId, (losingPrefix + 'f'.repeat(16)) as RevisionId) > 0;
 }
 
-export function stampOfBackupLeaf({ origin }: BackupLeafRevision): HlcStamp | undefined {
-  return parseHlcStamp(ownFieldIfJsonObject(origin, 'stamp'));
-}
-
 /** The id is random, because somebody may have deleted the side that an earlier overwrite has brought back. */
 export function reopenSide(leaf: BackupLeafRevision): Pick<BackupLeafRevision, 'origin' | 'text'> {
   const revision = losingPrefix + randomBytes(8).toString('hex');
-  const stamp = stampOfBackupLeaf(leaf);
+  const stamp = parseHlcStamp(ownFieldIfJsonObject(leaf.origin, 'stamp'));
   // The conflict still names the side's author, but a time of arrival does not count for `last-write-wins`.
   const node = stamp && encodeHlcStampAuthor({ ...parseHlcStampAuthor(stamp), isArrivalTime: true });
   return {

@@ -32,7 +32,7 @@ export interface RestorePayloadDocument {
 /** Why a document was refused; undefined when it is stored. */
 export type RestoreRefusalReason = string | undefined;
 
-type WriteKind = 'revisions' | 'edits';
+type WriteKind = 'revisions' | 'edits' | 'sides';
 
 interface RefusedRow {
   readonly place: number;
@@ -200,7 +200,12 @@ function requestText(
   contentFields: AttachmentContentFields,
   contents?: object,
 ): string {
-  const others = { new_edits: kind === 'edits', origins: documents.map(({ origin }) => origin), contents };
+  const others = {
+    new_edits: kind === 'edits',
+    reopens: kind === 'sides' || undefined,
+    origins: documents.map(({ origin }) => origin),
+    contents,
+  };
   const docs = documents.map((document) => documentText(document, contentFields));
   return `{"docs":[${docs.join(',')}],${JSON.stringify(others).slice(1)}`;
 }
