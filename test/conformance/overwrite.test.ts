@@ -4,6 +4,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
+import fc from 'fast-check';
 import { afterAll, afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { Doc, encodeStateAsUpdate } from 'yjs';
 import { decodeStoredYjsState } from '../../src/core/document/text/shared-text.ts';
@@ -333,10 +334,10 @@ function addSides(database: string, pricesByDigit: Readonly<Record<string, numbe
 }
 
 /** The winner first, after all merges. */
-async function sidesOf(database: string) {
+async function sidesOf(database: string, id = 'tea') {
   await world.nodes[0]!.databases.get(database).conflictsSettled();
-  const { _conflicts = [], _rev } = await ask(`GET /${database}/tea?conflicts=true`);
-  return Promise.all([_rev, ..._conflicts].map((rev) => ask(`GET /${database}/tea?rev=${rev}`)));
+  const { _conflicts = [], _rev } = await ask(`GET /${database}/${id}?conflicts=true`);
+  return Promise.all([_rev, ..._conflicts].map((rev) => ask(`GET /${database}/${id}?rev=${rev}`)));
 }
 
 test('a conflict of equal sides comes back with no more sides than the backup has', async () => {
@@ -412,6 +413,27 @@ test.each(['single-leader', 'multi-leader', 'leaderless'])(
     await expect.poll(contents, soon).toEqual(['black 111']);
   },
 );
+
+test('any contested fields come back in their sides, which take a later vote', async () => {
+  await ask('PUT /prices', { replication: { strategy: 'multi-leader', fields: { votes: 'counter' } } });
+  const [digit, optional] = [fc.integer({ min: 1, max: 2 }), { requiredKeys: [] }];
+  const side = fc.record({ price: digit, size: digit, place: fc.record({ row: digit }, optional) }, optional);
+  const conflicts = fc.sample(fc.array(side, { minLength: 3, maxLength: 5 }), { numRuns: 80, seed: 1 });
+  const all = () => Promise.all(conflicts.map((_, at) => sidesOf('prices', `${at}`)));
+  const contents = async () => (await all()).map((sides) => sides.map(({ _rev, ...content }) => content));
+  const docs = conflicts.flatMap((sides, at) => [
+    { _id: `${at}`, _rev: '1-a', price: 0, size: 0, place: { row: 0 }, votes: 1 },
+    ...sides.map((each, n) => ({ _id: `${at}`, _revisions: { start: 2, ids: [`b${n}`, 'a'] }, votes: 1, ...each })),
+  ]);
+  await ask('POST /prices/_bulk_docs', { docs, new_edits: false });
+  const before = await contents();
+  await backUp();
+  await ask('POST /prices/_bulk_docs', { docs: (await all()).map((sides) => ({ ...sides.at(-1), _deleted: true })) });
+  await restore('--overwrite');
+  expect(await contents()).toEqual(before);
+  await ask('POST /prices/_bulk_docs', { docs: (await all()).map(([winner]) => ({ ...winner, votes: 11 })) });
+  expect((await contents()).flat().filter(({ votes }) => votes !== 11)).toEqual([]);
+});
 
 test('a purged side comes back only with --revive, and behind the winner', async () => {
   await addSides('shop', { a: 1, b: 2 });

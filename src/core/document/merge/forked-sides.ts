@@ -12,6 +12,7 @@ import { assert } from '../../errors/errors.ts';
 import { type RevisionId, revisionDigestOf } from '../graph/revision.ts';
 import { addRevision } from '../graph/revision-graph.ts';
 import { canonicalStoredJson } from '../json/canonical-json.ts';
+import { hasSameContent } from '../same-content.ts';
 import { createMergeRevision, type MultiParentRevision, type ResolvableLeaf } from './conflict-resolution.ts';
 import { diffDocumentFields } from './field-differences.ts';
 import { revisionDigestUnderRules } from './field-rule-flags.ts';
@@ -52,8 +53,16 @@ export function forkIntoSides(
     if (fieldVersions === undefined) return [];
     sides.set(revision, { ...side, marks: fieldVersions });
   }
-  const leaves = [...sides.values()];
-  return mergeConflictingLeaves({ history, leaves, rule }).kind === 'kept' ? leaves : [];
+  const merge = () => mergeConflictingLeaves({ history, rule, leaves: [...sides.values()] });
+  // Sides that agree on a written value, or write into one object, have to know each other's writes before they are at rest.
+  const exchange = merge();
+  for (const step of exchange.kind === 'merged' ? [exchange.revision, ...(exchange.further ?? [])] : []) {
+    const side = sides.get(step.parents[0]!);
+    if (side === undefined) continue;
+    if (step.marks === undefined || !hasSameContent(step, side)) return [];
+    sides.set(side.revision, { ...side, marks: step.marks });
+  }
+  return merge().kind === 'kept' ? [...sides.values()] : [];
 }
 
 /** Equal words with another Yjs state would count as a change of the text. */

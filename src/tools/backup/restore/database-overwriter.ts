@@ -208,7 +208,9 @@ export class DatabaseOverwriter {
       // An edit without a base may make a first revision, which would lose against a reopened side.
       const mustWait = reopened.length > 0 && plan.edits.some(({ base }) => base === undefined);
       if (plan.joinsRevisions || mustWait) again.add(document);
-      else for (const leaf of reopened) sides.push([document, await payloadOf({ ...leaf, ...reopenSide(leaf) })]);
+      else
+        for (const [rank, leaf] of reopened.entries())
+          sides.push([document, await payloadOf({ ...leaf, ...reopenSide(leaf, rank) })]);
     }
     await this.#write(joins, 'revisions');
     await this.#write(edits, 'edits');

@@ -65,10 +65,10 @@ export function planDocumentOverwrite(
 
   const isSame = shown?.content === contentOf(winner);
   const mayReturn = ({ damage }: BackupLeafRevision) => !damage && (revivesPurged || has_purged_loser === false);
-  // A rule may end a losing side beside a new edit of the winner, or give it that edit's changes. So the side is written anew.
-  const areAtRisk = hasConflictRule && !isSame;
-  const mayStay = (loser: BackupLeafRevision) => !areAtRisk || !mayReturn(loser);
-  const { lacking, surplus } = matchLosingSides(losers, hidden, mayStay);
+  const matched = matchLosingSides(losers, hidden, () => true);
+  // A rule may end a losing side beside a new revision, or give it that revision's changes. So all sides are written anew.
+  const areAtRisk = hasConflictRule && (!isSame || matched.lacking.some(mayReturn));
+  const { lacking, surplus } = areAtRisk ? matchLosingSides(losers, hidden, (loser) => !mayReturn(loser)) : matched;
   const reopens = new Set(lacking.filter(mayReturn));
   const lacksSide = !(areAtRisk ? losers : lacking).every(mayReturn);
   const ofLosers = { reopens, lacksSide };

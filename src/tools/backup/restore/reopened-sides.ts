@@ -25,9 +25,12 @@ export function winsAgainstReopenedSides(revision: string): boolean {
   return compareRevisions(revision as RevisionId, (losingPrefix + 'f'.repeat(16)) as RevisionId) > 0;
 }
 
-/** The id is random, because somebody may have deleted the side that an earlier overwrite has brought back. */
-export function reopenSide(leaf: BackupLeafRevision): Pick<BackupLeafRevision, 'origin' | 'text'> {
-  const revision = losingPrefix + randomBytes(8).toString('hex');
+/**
+ * The end of the id is random, because somebody may have deleted the side that an earlier overwrite has brought back.
+ * @param rank keeps the order of the sides. A merging rule ends a side if better ones have all its values
+ */
+export function reopenSide(leaf: BackupLeafRevision, rank: number): Pick<BackupLeafRevision, 'origin' | 'text'> {
+  const revision = losingPrefix + Buffer.from([Math.max(255 - rank, 0), ...randomBytes(7)]).toString('hex');
   const stamp = parseHlcStamp(ownFieldIfJsonObject(leaf.origin, 'stamp'));
   // The conflict still names the side's author, but a time of arrival does not count for `last-write-wins`.
   const node = stamp && encodeHlcStampAuthor({ ...parseHlcStampAuthor(stamp), isArrivalTime: true });
