@@ -435,6 +435,24 @@ test('any contested fields come back in their sides, which take a later vote', a
   expect((await contents()).flat().filter(({ votes }) => votes !== 11)).toEqual([]);
 });
 
+test('a conflict that is back stays one where it arrives without version vectors, as through PouchDB', async () => {
+  for (const name of ['prices', 'copy']) await ask(`PUT /${name}?strategy=multi-leader&resolver=merge`);
+  const copy = async () => {
+    const read = ({ _rev }: { _rev: string }) => ask(`GET /prices/tea?rev=${_rev}&revs=true`);
+    const docs = await Promise.all((await sidesOf('prices')).map(read));
+    await ask('POST /copy/_bulk_docs', { docs, new_edits: false });
+  };
+  await addSides('prices', { a: 1, b: 2 });
+  await backUp();
+  await ask(`DELETE /prices/tea?rev=${(await sidesOf('prices'))[1]._rev}`);
+  await copy();
+  await edit('/prices/tea', {});
+  await copy();
+  await restore('--overwrite', '--database', 'prices');
+  await copy();
+  expect(await sidesOf('copy')).toMatchObject([{ price: 2 }, { price: 1 }]);
+});
+
 test('a purged side comes back only with --revive, and behind the winner', async () => {
   await addSides('shop', { a: 1, b: 2 });
   await backUp();

@@ -2,10 +2,13 @@
  * Turns a document into a conflict with given losing sides, for an overwrite from a backup under the rules `merge` and `text`. Each side
  * becomes an edit of the winner that writes all fields in which the sides differ, and the winner's own content is one of them:
  *
- *     {title: A, votes: 7} ── {title: A, votes: 7}        both write `title`, and neither writes `votes`
- *                         └── {title: Z, votes: 7}
+ *     {title: A, votes: 7} ── fork ── {title: A, votes: 7}        both write `title`, and neither writes `votes`
+ *                                 └── {title: Z, votes: 7}
  *
  * So those fields are contested, and all sides go on taking the changes of other fields, as in any conflict.
+ *
+ * The fork repeats the winner. PouchDB passes the sides on without their field versions, and a receiver with their parent's content
+ * would take Z for the only change. It never gets the fork's content, because replicators copy only leaves.
  */
 
 import { assert } from '../../errors/errors.ts';
@@ -14,6 +17,7 @@ import { addRevision } from '../graph/revision-graph.ts';
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { hasSameContent } from '../same-content.ts';
 import { createMergeRevision, type MultiParentRevision, type ResolvableLeaf } from './conflict-resolution.ts';
+import type { KnownWrite } from './edit-field-versions.ts';
 import { diffDocumentFields } from './field-differences.ts';
 import { revisionDigestUnderRules } from './field-rule-flags.ts';
 import { mergeableFieldsOf, parseRevisionBody } from './field-versions.ts';
@@ -21,7 +25,7 @@ import { type LeafMergeInput, mergeConflictingLeaves } from './merge-leaves.ts';
 import { fieldVersionsForLocalEdit } from './recorded-field-versions.ts';
 
 /**
- * The new revisions, the winner's first. None if the rule would merge them, as it does when they differ in a counter or a text.
+ * The fork and the sides, the winner's first. None if the rule would merge them, as it does when they differ in a counter or a text.
  * @param losers keep the digests of their ids, which have to lose against that of an edit
  */
 export function forkIntoSides(
@@ -30,39 +34,38 @@ export function forkIntoSides(
 ): readonly MultiParentRevision[] {
   assert(winner, 'only a live document is forked');
   const { digest, rules } = before;
-  const sides = new Map<RevisionId, MultiParentRevision>();
-  let { graph } = before;
-  for (const side of [winner, ...losers.map((loser) => withTextStateOf(winner, loser))]) {
-    const digestOfId = side === winner ? digest : () => revisionDigestOf(side.revision);
-    const flagged = revisionDigestUnderRules(digestOfId, rules);
-    const made = createMergeRevision([winner], side, side.stamp, flagged, losers[0]?.revision);
-    if (made.kind !== 'merged') return [];
-    const { parents, revision } = made.revision;
-    sides.set(revision, made.revision);
-    ({ graph } = addRevision(graph, { revision, parents, deleted: false, stored: true }));
-  }
+  const made = new Map<RevisionId, MultiParentRevision>();
   const history = {
     ...before,
-    graph,
-    contentOf: (revision: RevisionId) => sides.get(revision) ?? before.contentOf(revision),
-    fieldVersionsOf: (revision: RevisionId) => sides.get(revision)?.marks ?? before.fieldVersionsOf(revision),
+    contentOf: (revision: RevisionId) => made.get(revision) ?? before.contentOf(revision),
+    fieldVersionsOf: (revision: RevisionId) => made.get(revision)?.marks ?? before.fieldVersionsOf(revision),
   };
-  const knownWrites = [...diffDocumentFields({}, Array.from(sides.values(), mergeableFieldsOf))];
-  for (const [revision, side] of sides) {
+  const addEdit = (parent: ResolvableLeaf, content: ResolvableLeaf, knownWrites: readonly KnownWrite[]) => {
+    const digestOfId = content === winner ? digest : () => revisionDigestOf(content.revision);
+    const flagged = revisionDigestUnderRules(digestOfId, rules);
+    const edit = createMergeRevision([parent], content, content.stamp, flagged, losers[0]?.revision);
+    if (edit.kind !== 'merged') return undefined;
+    const { parents, revision } = edit.revision;
+    made.set(revision, edit.revision);
+    history.graph = addRevision(history.graph, { revision, parents, deleted: false, stored: true }).graph;
     const fieldVersions = fieldVersionsForLocalEdit(history, revision, { digest, knownWrites });
-    if (fieldVersions === undefined) return [];
-    sides.set(revision, { ...side, marks: fieldVersions });
-  }
-  const merge = () => mergeConflictingLeaves({ history, rule, leaves: [...sides.values()] });
+    made.set(revision, { ...edit.revision, marks: fieldVersions });
+    return fieldVersions === undefined ? undefined : edit.revision;
+  };
+  const contents = [winner, ...losers.map((loser) => withTextStateOf(winner, loser))];
+  const contested = [...diffDocumentFields({}, contents.map(mergeableFieldsOf))];
+  const fork = addEdit(winner, winner, []);
+  if (!fork || !contents.every((content) => addEdit(fork, content, contested))) return [];
+  const merge = () => mergeConflictingLeaves({ history, rule, leaves: [...made.values()].slice(1) });
   // Sides that agree on a written value, or write into one object, have to know each other's writes before they are at rest.
   const exchange = merge();
   for (const step of exchange.kind === 'merged' ? [exchange.revision, ...(exchange.further ?? [])] : []) {
-    const side = sides.get(step.parents[0]!);
+    const side = made.get(step.parents[0]!);
     if (side === undefined) continue;
     if (step.marks === undefined || !hasSameContent(step, side)) return [];
-    sides.set(side.revision, { ...side, marks: step.marks });
+    made.set(side.revision, { ...side, marks: step.marks });
   }
-  return merge().kind === 'kept' ? [...sides.values()] : [];
+  return merge().kind === 'kept' ? [...made.values()] : [];
 }
 
 /** Equal words with another Yjs state would count as a change of the text. */

@@ -5,7 +5,7 @@
 
 import { generationOf, revisionDigestOf } from '../../../core/document/graph/revision.ts';
 import { revisionPathOf } from '../../../core/document/graph/revision-path.ts';
-import type { ResolvableLeaf } from '../../../core/document/merge/conflict-resolution.ts';
+import type { MultiParentRevision, ResolvableLeaf } from '../../../core/document/merge/conflict-resolution.ts';
 import { groupByDocument } from '../admission/ends-of-sides.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
@@ -52,11 +52,15 @@ async function forkDocument(
   const extraWeight = losers.reduce((sum, loser) => sum + revisionContentBytes(loser), 0);
   const request = { leaves, losers, rule, needed: [] };
   const forked = await scheduleHistoryJob(database, head, 'forkIntoSides', request, { extraWeight });
-  const { ids, start } = revisionPathOf(graph, winner);
+  const { ids } = revisionPathOf(graph, winner);
+  const pathOf = ({ parents, revision }: MultiParentRevision) => {
+    const added = [revision, ...parents.filter((parent) => parent !== winner)];
+    return { start: generationOf(revision), ids: [...added.map(revisionDigestOf), ...ids] };
+  };
   return forked.map((side) => ({
     ...side,
     id,
-    path: { start: start + 1, ids: [revisionDigestOf(side.revision), ...ids] },
+    path: pathOf(side),
     attachments: side.attachments.map(({ contentType, name, revpos, ...blob }) => ({
       kind: 'stored',
       blob,
