@@ -233,7 +233,8 @@ it.each(['sent', 'unsent'])(
       await world.client.createDatabase('notes');
       await push('coffee');
     });
-    await notes.synced();
+    // A device without unsent edits is synced until it hears of the restore.
+    await expect.poll(() => notes.sync.refused, { timeout: 10_000 }).toHaveLength(2);
     for (const [error, ...titles] of [
       ['forbidden', 'coffee'],
       ['lost', 'tea', 'coffee'],
