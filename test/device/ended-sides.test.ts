@@ -259,3 +259,17 @@ it('a filter that passes only the end of a side deletes nothing, and leaves noth
     expect(await world.sidesOf('a')).toMatchObject([{ _rev: '1-a' }]);
   }
 });
+
+it.each([{}, { device: {} }])(
+  'a malformed side without `_rev` holds the deletion of another one: %j',
+  async (sender) => {
+    const world = await LoneNode.withNotes({});
+    const docs = [
+      revisionOf('a', ['a']),
+      revisionOf('a', ['b', 'a'], { _deleted: true }),
+      revisionOf('a', ['c', 'a'], { _rev: undefined, _unknown: 1 }),
+    ];
+    await world.post('/notes/_bulk_docs', { new_edits: false, docs, ...sender });
+    expect(await world.sidesOf('a')).toMatchObject([{ _rev: '1-a' }]);
+  },
+);

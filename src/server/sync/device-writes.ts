@@ -133,7 +133,9 @@ export async function insertDeviceRevisions(
       // Like a node's deletion, that of a device may win only if it was made under the rule.
       ageMs: !each.deleted || rule === 'last-write-wins' ? ageMs : undefined,
       parents: provenParents(each, merges.get(each.revision)),
-      reliesOn: each.deleted ? withoutPurged(database, each.id, leavesOf(key)) : undefined,
+      reliesOn: each.deleted
+        ? withoutPurged(database, each.id, [...leavesOf(key), ...(each.reliesOn ?? [])])
+        : undefined,
       marks: rule === 'last-write-wins' ? undefined : fieldVersionsFor(each, fieldVersions),
     };
   };

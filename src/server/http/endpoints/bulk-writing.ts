@@ -331,8 +331,12 @@ async function insert(
 }
 
 function liveRevisionsOf({ value = {} }: FinishedRow): readonly RevisionId[] | undefined {
-  const [named, deleted] = [ownJsonField(value, '_rev'), ownJsonField(value, '_deleted')];
-  const revision = typeof named === 'string' && deleted !== true ? parseRevision(named) : undefined;
+  if (ownJsonField(value, '_deleted') === true) return undefined;
+  const path = ownJsonField(value, '_revisions');
+  const { ids, start } = isJsonObject(path) ? path : {};
+  const hasPath = typeof start === 'number' && Array.isArray(ids) && typeof ids[0] === 'string';
+  const named = hasPath ? `${start}-${ids[0]}` : ownJsonField(value, '_rev');
+  const revision = typeof named === 'string' ? parseRevision(named) : undefined;
   return revision && [revision];
 }
 
