@@ -59,7 +59,8 @@ export function forkIntoSides(
   const merge = () => mergeConflictingLeaves({ history, rule, leaves: [...made.values()].slice(1) });
   // Sides that agree on a written value, or write into one object, have to know each other's writes before they are at rest.
   const exchange = merge();
-  for (const step of exchange.kind === 'merged' ? [exchange.revision, ...(exchange.further ?? [])] : []) {
+  if (exchange.kind !== 'merged') return exchange.kind === 'kept' ? [...made.values()] : [];
+  for (const step of [exchange.revision, ...(exchange.further ?? [])]) {
     const side = made.get(step.parents[0]!);
     if (side === undefined) continue;
     if (step.marks === undefined || !hasSameContent(step, side)) return [];

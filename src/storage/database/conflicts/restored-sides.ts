@@ -9,6 +9,7 @@ import type { MultiParentRevision, ResolvableLeaf } from '../../../core/document
 import { groupByDocument } from '../admission/ends-of-sides.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
+import { stubToStoredAttachment } from '../reading/full-revisions.ts';
 import { resolveAttachmentStubs } from '../writing/edited-revision.ts';
 import { scheduleHistoryJob } from './history-jobs.ts';
 import { isMergeBudgetError } from './merge-queue.ts';
@@ -61,12 +62,6 @@ async function forkDocument(
     ...side,
     id,
     path: pathOf(side),
-    attachments: side.attachments.map(({ contentType, name, revpos, ...blob }) => ({
-      kind: 'stored',
-      blob,
-      contentType,
-      name,
-      revpos,
-    })),
+    attachments: side.attachments.map(stubToStoredAttachment),
   }));
 }
