@@ -13,7 +13,7 @@ export type Wing = keyof typeof wingsBelow;
 
 /** Requests reach the strategies only through interfaces. Peers connect at the same port as clients. */
 export const replicationForRequests = {
-  from: ['src/server/http/', 'src/server/sync/'],
+  from: ['src/server/operations/', 'src/server/http/', 'src/server/sync/'],
   only: ['replication/services', 'replication/peers'],
 };
 
@@ -110,16 +110,18 @@ const layersByWing: Readonly<Record<Wing, Readonly<Record<string, readonly strin
     access: [],
     functions: [],
     collaborate: ['access'],
+    operations: ['access'],
     'http/input': [],
     'http/memory': [],
-    'http/exchange': ['access', 'http/input', 'http/memory'],
-    'http/feeds': ['access', 'http/input', 'http/exchange'],
-    'http/request': ['access', 'http/input', 'http/exchange', 'http/feeds'],
-    'http/documents': ['http/input', 'http/exchange', 'http/request'],
-    'http/mango': ['http/input', 'http/exchange', 'http/documents'],
-    'http/views': ['http/input', 'http/mango'],
-    sync: ['http/input', 'http/exchange', 'http/feeds', 'http/request'],
+    'http/exchange': ['operations', 'access', 'http/input', 'http/memory'],
+    'http/feeds': ['operations', 'access', 'http/input', 'http/exchange'],
+    'http/request': ['operations', 'access', 'http/input', 'http/exchange', 'http/feeds'],
+    'http/documents': ['operations', 'http/input', 'http/exchange'],
+    'http/mango': ['operations', 'http/input', 'http/exchange'],
+    'http/views': ['operations', 'http/mango'],
+    sync: ['operations', 'http/input', 'http/exchange', 'http/feeds', 'http/request'],
     'http/endpoints': [
+      'operations',
       'sync',
       'access',
       'http/input',
@@ -214,6 +216,7 @@ const grouped: readonly string[] = [
   'core/document',
   'replication/leaderless',
   'server/sync',
+  'server/operations',
 ];
 
 /** `src/storage/store/keys.ts` → `storage/store`. Undefined for a file at the top of src/ or outside it. */

@@ -31,9 +31,9 @@ import type { Database } from '../../storage/database/database.ts';
 import type { EditOutcome, ReplicatedRevision } from '../../storage/database/model.ts';
 import { purgeNames } from '../../storage/database/writing/purge-fence.ts';
 import type { HttpExchange } from '../http/exchange/exchange.ts';
-import { ownJsonField, requireJsonObject } from '../http/input/request-json.ts';
 import { databaseInstanceStartTime } from '../http/request/database-instance.ts';
 import { requireSignedInAsDeviceUser } from '../http/request/device-user.ts';
+import { ownJsonField, requireJsonObject } from '../operations/json-arguments.ts';
 import { findDocumentsWithUnruledMerges } from './unruled-merges.ts';
 
 type Merge = Pick<RevisionDigestInput, 'attachmentDigests' | 'parents'>;

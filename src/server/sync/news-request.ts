@@ -5,7 +5,8 @@ import { failure, TercetError } from '../../core/errors/errors.ts';
 import { isSystemDatabase } from '../../storage/database/databases.ts';
 import type { HttpExchange } from '../http/exchange/exchange.ts';
 import { readRequestBody } from '../http/exchange/request-body.ts';
-import { ownJsonField, parseRequestJson, requireJsonObject } from '../http/input/request-json.ts';
+import { parseRequestJson } from '../http/input/request-json.ts';
+import { ownJsonField, requireJsonObject } from '../operations/json-arguments.ts';
 import { type StreamTopic, streamTopicKeyOf } from './sync-position.ts';
 
 const databasesMax = 1_000;

@@ -28,8 +28,8 @@ import type { Database } from '../../storage/database/database.ts';
 import type { HttpExchange } from '../http/exchange/exchange.ts';
 import { readJsonObjectBody } from '../http/exchange/request-body.ts';
 import { StreamedResponse } from '../http/exchange/streamed-response.ts';
-import { checkRequestParameterSize, extractSmallBodyParameters, ownJsonField } from '../http/input/request-json.ts';
 import { requireSignedInAsDeviceUser } from '../http/request/device-user.ts';
+import { checkRequestParameterSize, extractSmallBodyParameters, ownJsonField } from '../operations/json-arguments.ts';
 import {
   compileDeviceDocumentFilter,
   type DeviceDocumentFilter,

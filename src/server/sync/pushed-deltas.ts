@@ -23,13 +23,9 @@ import type { Database } from '../../storage/database/database.ts';
 import type { DocumentReadOptions } from '../../storage/database/model.ts';
 import { readUnlessDamaged } from '../../storage/store/damaged-values.ts';
 import type { HttpExchange } from '../http/exchange/exchange.ts';
-import {
-  bodyTooLargeError,
-  documentBodyDepthMax,
-  parseJsonBody,
-  reserveBodyMemory,
-} from '../http/exchange/request-body.ts';
-import { checkRequestParameterSize, ownJsonField } from '../http/input/request-json.ts';
+import { documentBodyDepthMax, parseJsonBody } from '../http/exchange/json-body.ts';
+import { bodyTooLargeError, reserveBodyMemory } from '../http/exchange/request-body.ts';
+import { checkRequestParameterSize, ownJsonField } from '../operations/json-arguments.ts';
 import type { DeviceUploadMetadata } from './device-writes.ts';
 
 export interface ExpandedPush {

@@ -14,14 +14,15 @@ import {
   renderDocumentParts,
 } from '../../../core/document/document.ts';
 import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
-import { parseLosslessJson, stringifyLosslessJson } from '../../../core/document/json/lossless-json.ts';
-import { failure, TercetError } from '../../../core/errors/errors.ts';
 import type { Database } from '../../../storage/database/database.ts';
-import type { DocumentReadOptions, DocumentRevision } from '../../../storage/database/model.ts';
+import type { DocumentRevision } from '../../../storage/database/model.ts';
+import {
+  applyAfterReadHook,
+  documentAccessHooksOf,
+  renderDocumentForReader,
+} from '../../operations/document-access.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import type { StreamedResponse } from '../exchange/streamed-response.ts';
-import { requireJsonObject } from '../input/request-json.ts';
-import { documentAccessHooksOf } from '../request/access-control.ts';
 
 /** Which attachments carry their content. */
 export interface DocumentResponseOptions {
@@ -48,16 +49,6 @@ export function responseOptionsForIncludeDocs(withAttachments: boolean): Documen
   return { content: withAttachments ? 'all' : 'stubs', since: undefined, path: true };
 }
 
-/** The document as its reader may see it, attachments as stubs. @throws TercetError when a hook hides it */
-export function renderDocumentForReader(
-  exchange: HttpExchange,
-  database: Database,
-  document: DocumentRevision,
-): Uint8Array {
-  const rendered = renderDocument(document, historyRenderOptions(exchange, database, document));
-  return applyAfterReadHook(exchange, database, rendered);
-}
-
 /**
  * A revision that is read with its history, as replicators do, also shows when it was made. Nodes also tell each other the
  * parents of a merge.
@@ -77,46 +68,6 @@ export function historyRenderOptions(
 }
 
 const noHistoryOptions: DocumentRenderOptions = {};
-
-/** The reason why the reader may not see a document; has to be known before any of it is sent. */
-export function documentReadRefusal(
-  exchange: HttpExchange,
-  database: Database,
-  document: DocumentRevision,
-): TercetError | undefined {
-  if (documentAccessHooksOf(exchange, database) === undefined) return undefined;
-  return refusalOf(() => renderDocumentForReader(exchange, database, document));
-}
-
-/** The reason why the reader may not learn whether a document exists. */
-export function documentExistenceRefusal(
-  exchange: HttpExchange,
-  database: Database,
-  id: string,
-): TercetError | undefined {
-  const hooks = documentAccessHooksOf(exchange, database);
-  return hooks && refusalOf(() => hooks.beforeRead(id, exchange.principal));
-}
-
-function refusalOf(action: () => void): TercetError | undefined {
-  try {
-    action();
-    return undefined;
-  } catch (error) {
-    if (error instanceof TercetError) return error;
-    throw error;
-  }
-}
-
-/** For requests that reveal something about a document without showing it. @throws TercetError when a hook hides it */
-export function requireDocumentReadAccess(
-  exchange: HttpExchange,
-  database: Database,
-  document: DocumentRevision,
-): void {
-  const refusal = documentReadRefusal(exchange, database, document);
-  if (refusal !== undefined) throw refusal;
-}
 
 /**
  * Adds a document to an answer. Returns a promise only when attachments have to be read.
@@ -143,11 +94,12 @@ export function streamDocumentWithAttachmentStubs(
   stream: StreamedResponse,
   document: DocumentRevision,
 ): void {
+  const options = historyRenderOptions(exchange, database, document);
   if (documentAccessHooksOf(exchange, database) !== undefined) {
-    stream.bytes(renderDocumentForReader(exchange, database, document));
+    stream.bytes(renderDocumentForReader(exchange, database, document, options));
     return;
   }
-  const { head, rest } = renderDocumentParts(document, historyRenderOptions(exchange, database, document));
+  const { head, rest } = renderDocumentParts(document, options);
   stream.text(head);
   stream.bytes(rest);
 }
@@ -165,14 +117,6 @@ export function omitUnrequestedRevHistory(document: DocumentRevision, view: Docu
   if (view.path || document.path === undefined) return document;
   const { path: _hidden, ...visible } = document;
   return visible;
-}
-
-/** Applies the database's afterRead hook. Documents are parsed only for that hook. */
-export function applyAfterReadHook(exchange: HttpExchange, database: Database, rendered: Uint8Array): Uint8Array {
-  const hooks = documentAccessHooksOf(exchange, database);
-  if (hooks === undefined) return rendered;
-  const document = requireJsonObject(parseLosslessJson(rendered));
-  return Buffer.from(stringifyLosslessJson(hooks.afterRead(document, exchange.principal)));
 }
 
 /** The highest generation among `since` that is on the document's path; 0 when there is none. */
@@ -252,15 +196,4 @@ async function streamBase64(stream: StreamedResponse, content: AsyncIterable<Uin
     if (stream.isFull) await stream.flush(bytes.length);
   }
   stream.text(remainder.toString('base64'));
-}
-
-/** @throws TercetError `not_found` with CouchDB's reason, `missing` or `deleted` */
-export function readDocumentOrThrow(
-  reader: Pick<Database, 'read'>,
-  id: string,
-  options: DocumentReadOptions,
-): DocumentRevision {
-  const outcome = reader.read(id, options);
-  if (outcome.kind !== 'found') throw failure('not_found', outcome.kind);
-  return outcome.document;
 }

@@ -7,10 +7,10 @@ import { randomBytes } from 'node:crypto';
 import { renderDocument } from '../../../core/document/document.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { DocumentRevision, OpenRevsReadOutcome } from '../../../storage/database/model.ts';
+import { applyAfterReadHook } from '../../operations/document-access.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import type { StreamedResponse } from '../exchange/streamed-response.ts';
 import {
-  applyAfterReadHook,
   attachmentsToSend,
   type DocumentResponseOptions,
   historyRenderOptions,

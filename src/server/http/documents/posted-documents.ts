@@ -3,12 +3,12 @@
 import { type JsonObject, keysInSourceOrder } from '../../../core/document/json/json-values.ts';
 import { failure, TercetError } from '../../../core/errors/errors.ts';
 import type { Database } from '../../../storage/database/database.ts';
+import { ownJsonField, requireJsonObject } from '../../operations/json-arguments.ts';
 import { withDocumentsFromRequestBody } from '../exchange/attachment-spooler.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { requireJsonContentType } from '../exchange/request-body.ts';
 import { ErrorWithHint } from '../exchange/respond.ts';
 import type { RequestBodyDocumentShape } from '../input/attachment-scanner.ts';
-import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 
 const hint = '"tercet import DB FILE" reads a JSON array, JSON lines, CSV, and the dumps of MongoDB and CouchDB.';
 

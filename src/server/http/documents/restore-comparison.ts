@@ -24,9 +24,9 @@ import {
   withoutSharedTextState,
 } from '../../../storage/database/restored-content.ts';
 import { purgeNames } from '../../../storage/database/writing/purge-fence.ts';
+import { ownJsonField } from '../../operations/json-arguments.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { tooManyDocumentsError } from '../exchange/request-body.ts';
-import { ownJsonField } from '../input/request-json.ts';
 
 const listedIdsMax = 2_000;
 

@@ -6,8 +6,8 @@
 import { hlcTimeMsMax } from '../../../core/document/hlc-stamp.ts';
 import { failure } from '../../../core/errors/errors.ts';
 import type { ReplicatedPurge } from '../../../storage/database/model.ts';
-import { requireJsonObject } from '../input/request-json.ts';
-import { parseRevisionParameter } from './document-input.ts';
+import { parseRevisionParameter } from '../../operations/incoming-document.ts';
+import { requireJsonObject } from '../../operations/json-arguments.ts';
 
 /** The result names all revisions as ancestors, because it removes no leaf from this database; see sync/removed-documents.ts. */
 export function parseRestoredPurge(value: unknown): ReplicatedPurge {

@@ -9,9 +9,10 @@ import { findRevisionGraphNode } from '../../../core/document/graph/revision-gra
 import type { Database } from '../../../storage/database/database.ts';
 import type { AttachmentEdit } from '../../../storage/database/model.ts';
 import { readRevisionBodyInBatch } from '../../../storage/database/writing/edited-revision.ts';
+import { documentAccessHooksOf } from '../../operations/document-access.ts';
+import { copyAttachmentReference, type IncomingDocument } from '../../operations/incoming-document.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import { documentAccessHooksOf } from '../request/access-control.ts';
-import { copyAttachmentReference, type IncomingDocument, storeIncomingAttachments } from './document-input.ts';
+import { storeIncomingAttachments } from './document-input.ts';
 
 const searchedRevisionsMax = 16;
 

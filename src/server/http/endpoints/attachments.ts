@@ -8,29 +8,25 @@ import { cachePolicies } from '../../../core/runtime/cache-control.ts';
 import { Md5AndLengthStream } from '../../../core/runtime/gzip-content.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { AttachmentEdit, BlobReference, DocumentEdit, DocumentRevision } from '../../../storage/database/model.ts';
-import { contentTypeValidatorHeader, hasCachedOtherContentType } from '../documents/content-type-validator.ts';
+import { authorizeDocumentWrite, requireDocumentReadAccess } from '../../operations/document-access.ts';
+import { idempotencyKeyOf } from '../../operations/idempotency.ts';
+import { waitForBaseRevision, writeEditsIdempotently } from '../../operations/idempotent-writes.ts';
 import {
   buildDocumentEdit,
   buildImplicitIncomingDocument,
   checkDocumentWrite,
   parseRevisionParameter,
-  requestedBaseRevision,
-  storeAttachmentBlob,
   writtenRevisionOrThrow,
-} from '../documents/document-input.ts';
-import {
-  readAttachmentChunks,
-  readDocumentOrThrow,
-  requireDocumentReadAccess,
-} from '../documents/document-response.ts';
-import { waitForBaseRevision, writeEditsIdempotently } from '../documents/idempotent-writes.ts';
+} from '../../operations/incoming-document.ts';
+import { readDocumentOrThrow } from '../../operations/read.ts';
+import { contentTypeValidatorHeader, hasCachedOtherContentType } from '../documents/content-type-validator.ts';
+import { requestedBaseRevision, storeAttachmentBlob } from '../documents/document-input.ts';
+import { readAttachmentChunks } from '../documents/document-response.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { gunzipAttachment, isBodyGzipped, streamRawBody } from '../exchange/request-body.ts';
 import { sendErrorResponse, sendIfNotModified, sendJsonResponse, writeResponseHead } from '../exchange/respond.ts';
 import { StreamedResponse } from '../exchange/streamed-response.ts';
 import { parseRangeHeader } from '../input/byte-range.ts';
-import { authorizeDocumentWrite } from '../request/access-control.ts';
-import { idempotencyKeyOf } from '../request/idempotency.ts';
 import type { DocumentOrAttachmentPath } from '../request/router.ts';
 import { documentLocationHeader } from './document-writing.ts';
 

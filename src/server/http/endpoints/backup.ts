@@ -21,11 +21,11 @@
 import { databaseNotFoundError, failure } from '../../../core/errors/errors.ts';
 import type { ReplicationStrategy } from '../../../replication/services/strategy.ts';
 import type { Database } from '../../../storage/database/database.ts';
+import { ownJsonField } from '../../operations/json-arguments.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import { startStreamedResponse } from '../exchange/streamed-response.ts';
-import { ownJsonField } from '../input/request-json.ts';
 import { BackupLineWriter, writeBackupDatabase } from './backup-lines.ts';
 import {
   databaseHoldersOf,

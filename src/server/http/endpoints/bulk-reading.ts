@@ -10,11 +10,13 @@ import type { OpenRevisionsOptions } from '../../../storage/database/reading/rea
 import { type RevisionOrigin, readRevisionOrigin } from '../../../storage/database/writing/foreign-origin.ts';
 import { isDamagedDataError } from '../../../storage/store/damaged-values.ts';
 import {
-  type DocumentResponseOptions,
+  documentAccessHooksOf,
   documentExistenceRefusal,
   documentReadRefusal,
-  streamDocumentToResponse,
-} from '../documents/document-response.ts';
+} from '../../operations/document-access.ts';
+import { checkRequestParameterSize, ownJsonField, requireJsonObject } from '../../operations/json-arguments.ts';
+import { fetchMissingRevisions } from '../../operations/roaming.ts';
+import { type DocumentResponseOptions, streamDocumentToResponse } from '../documents/document-response.ts';
 import {
   MultipartWriter,
   multipartContentType,
@@ -28,9 +30,6 @@ import { readJsonObjectBody, tooManyDocumentsError } from '../exchange/request-b
 import { toErrorJson } from '../exchange/respond.ts';
 import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';
 import { booleanQueryParameter } from '../input/query-parameters.ts';
-import { checkRequestParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
-import { documentAccessHooksOf } from '../request/access-control.ts';
-import { fetchMissingRevisions } from '../request/roaming.ts';
 import { parseDocumentResponseOptions } from './document-reading.ts';
 
 interface RequestedRow {

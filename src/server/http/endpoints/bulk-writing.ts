@@ -10,29 +10,34 @@ import { isEndOfSide } from '../../../storage/database/admission/ends-of-sides.t
 import type { Database } from '../../../storage/database/database.ts';
 import type { AttachmentEdit, DocumentEdit, ReplicatedRevision } from '../../../storage/database/model.ts';
 import { parseRevisionOrigin, withForeignOrigin } from '../../../storage/database/writing/foreign-origin.ts';
+import { validateDesignDocument } from '../../operations/design-document.ts';
+import { authorizeReplicatedWrite, isReadOnlyUser } from '../../operations/document-access.ts';
+import { idempotencyKeyOf } from '../../operations/idempotency.ts';
+import { writeEditsIdempotently } from '../../operations/idempotent-writes.ts';
+import {
+  buildDocumentEdit,
+  buildReplicatedRevision,
+  checkDocumentWrite,
+  type IncomingDocument,
+  missingRevError,
+  needsAsyncWriteCheck,
+  parseIncomingDocument,
+  refuseLoneSurrogates,
+  refuseStaleEditEarly,
+} from '../../operations/incoming-document.ts';
+import { checkRequestParameterSize, ownJsonField, requireJsonObject } from '../../operations/json-arguments.ts';
+import { type CanonicalJsonBodyOrError, canonicalizeLargeDocument } from '../../operations/large-documents.ts';
 import {
   type DeviceUploadMetadata,
   insertDeviceRevisions,
   parseDeviceUploadMetadata,
 } from '../../sync/device-writes.ts';
 import { type ExpandedPush, expandPushedDeltas } from '../../sync/pushed-deltas.ts';
-import { validateDesignDocument } from '../documents/design-document.ts';
 import {
-  buildDocumentEdit,
-  buildReplicatedRevision,
-  checkDocumentWrite,
   concurrentAttachmentBytesMax,
-  type IncomingDocument,
   inlineAttachmentMemoryBytes,
-  missingRevError,
-  needsAsyncWriteCheck,
-  parseIncomingDocument,
-  refuseLoneSurrogates,
-  refuseStaleEditEarly,
   storeIncomingAttachments,
 } from '../documents/document-input.ts';
-import { writeEditsIdempotently } from '../documents/idempotent-writes.ts';
-import { type CanonicalJsonBodyOrError, canonicalizeLargeDocument } from '../documents/large-documents.ts';
 import { readPostedDocuments } from '../documents/posted-documents.ts';
 import { storeAttachmentsOfEdit } from '../documents/undone-deletions.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
@@ -41,9 +46,6 @@ import { tooManyDocumentsError } from '../exchange/request-body.ts';
 import { toErrorJson } from '../exchange/respond.ts';
 import { sendJsonListInSlices } from '../exchange/streamed-response.ts';
 import { booleanQueryParameter } from '../input/query-parameters.ts';
-import { checkRequestParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
-import { authorizeReplicatedWrite, isReadOnlyUser } from '../request/access-control.ts';
-import { idempotencyKeyOf } from '../request/idempotency.ts';
 import {
   authorizeAndWriteLocalDocument,
   type LocalDocumentWriteRequest,

@@ -5,9 +5,10 @@ import { failure } from '../../../core/errors/errors.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { ChangeRow, ChangesFilter, ChangesQuery } from '../../../storage/database/model.ts';
 import { isStrategySwitchedError } from '../../../storage/database/write-gate.ts';
+import { renderDocumentForReader } from '../../operations/document-access.ts';
+import { extractSmallBodyParameters } from '../../operations/json-arguments.ts';
 import {
   type DocumentResponseOptions,
-  renderDocumentForReader,
   responseOptionsForIncludeDocs,
   streamDocumentToResponse,
 } from '../documents/document-response.ts';
@@ -23,7 +24,6 @@ import {
   type QueryParameters,
   queryParametersOfBody,
 } from '../input/query-parameters.ts';
-import { extractSmallBodyParameters } from '../input/request-json.ts';
 
 interface RowView {
   readonly includeDocuments: boolean;

@@ -8,11 +8,11 @@ import type {
   ClusterServices,
   NodeServices,
 } from '../../../replication/services/node-services.ts';
+import { ownJsonField } from '../../operations/json-arguments.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { hasRequestBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import { booleanQueryParameter } from '../input/query-parameters.ts';
-import { ownJsonField } from '../input/request-json.ts';
 import { forwardAdminRequestIfNotLeader, readForwardableBody } from './leader-requests.ts';
 
 export const clusterRequestBodyLimits = { bytesMax: 4_096, depthMax: 4 };

@@ -4,6 +4,7 @@ import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import { failure, TercetError } from '../../../core/errors/errors.ts';
 import { listedAckPoliciesDefault } from '../../../replication/services/monitoring.ts';
 import type { ClusterServices, NodeServices, RaftGroupStatus } from '../../../replication/services/node-services.ts';
+import { ownJsonField } from '../../operations/json-arguments.ts';
 import { describeDiskFault, diskFaultCodeOf, diskLostWritesErrorText } from '../exchange/disk-faults.ts';
 import { forwardedByNodeHeader, type HttpExchange } from '../exchange/exchange.ts';
 import { hasRequestBody } from '../exchange/request-body.ts';
@@ -16,7 +17,6 @@ import {
 } from '../exchange/unreachable-peers.ts';
 import { ackSettingsToJson } from '../input/ack-parameters.ts';
 import { booleanQueryParameter, integerQueryParameter } from '../input/query-parameters.ts';
-import { ownJsonField } from '../input/request-json.ts';
 import { handleClusterEventStream, handleClusterOverview, handleGetWriteTrace } from './cluster-monitoring.ts';
 import {
   clusterMemberToJson,

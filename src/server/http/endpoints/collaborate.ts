@@ -15,11 +15,11 @@ import { checkDocumentId } from '../../../core/document/document.ts';
 import { failure } from '../../../core/errors/errors.ts';
 import { scheduleMergeJob, textMergeWeightPerByte } from '../../../storage/database/conflicts/merge-queue.ts';
 import type { Database } from '../../../storage/database/database.ts';
+import { documentAccessHooksOf } from '../../operations/document-access.ts';
 import type { HttpExchange, HttpExchangeOptions } from '../exchange/exchange.ts';
 import { incrementLimitRefusals } from '../exchange/http-counters.ts';
 import { sendBytesResponse, sendJsonResponse } from '../exchange/respond.ts';
 import { integerQueryParameter } from '../input/query-parameters.ts';
-import { documentAccessHooksOf } from '../request/access-control.ts';
 
 export async function handleLiveEditing(exchange: HttpExchange, database: Database): Promise<void> {
   const { takeOver } = exchange;

@@ -21,7 +21,8 @@ import type { ConflictSummary } from '../../../storage/database/conflicts/confli
 import type { ConflictListRow } from '../../../storage/database/conflicts/conflict-list.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { AttachmentEdit } from '../../../storage/database/model.ts';
-import { validateDesignDocument } from '../documents/design-document.ts';
+import { validateDesignDocument } from '../../operations/design-document.ts';
+import { writeEditsIdempotently } from '../../operations/idempotent-writes.ts';
 import {
   buildDocumentEdit,
   checkDocumentWrite,
@@ -31,18 +32,18 @@ import {
   parseIncomingDocument,
   parseRevisionParameter,
   refuseLoneSurrogates,
-  storeIncomingAttachments,
   writtenRevisionOrThrow,
-} from '../documents/document-input.ts';
-import { writeEditsIdempotently } from '../documents/idempotent-writes.ts';
-import { canonicalizeLargeDocument } from '../documents/large-documents.ts';
+} from '../../operations/incoming-document.ts';
+import { ownJsonField, requireJsonObject } from '../../operations/json-arguments.ts';
+import { canonicalizeLargeDocument } from '../../operations/large-documents.ts';
+import { fetchMissingRevisions } from '../../operations/roaming.ts';
+import { storeIncomingAttachments } from '../documents/document-input.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import { documentBodyDepthMax, readJsonObjectBody } from '../exchange/request-body.ts';
+import { documentBodyDepthMax } from '../exchange/json-body.ts';
+import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendBytesResponse, sendJsonResponse } from '../exchange/respond.ts';
 import { integerQueryParameter } from '../input/query-parameters.ts';
-import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { requireDatabaseAccessLevel } from '../request/access-control.ts';
-import { fetchMissingRevisions } from '../request/roaming.ts';
 
 const rowsDefault = 100;
 const rowsMax = 1_000;

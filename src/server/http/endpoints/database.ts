@@ -12,6 +12,7 @@ import type { ReplicationStrategyChoice } from '../../../storage/database/model.
 import { defaultReplicationStrategy } from '../../../storage/database/replication-default.ts';
 import { databaseSettingsFromResolver } from '../../../storage/database/settings.ts';
 import { isAccessRightAtLeast, listGrantedRights, requireServerAdmin } from '../../access/database-security.ts';
+import { ownJsonField, requireJsonObject } from '../../operations/json-arguments.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { bufferRawBody, hasRequestBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
@@ -25,7 +26,6 @@ import {
   strategyAndResolverToJson,
   withInheritedResolver,
 } from '../input/replication-parameters.ts';
-import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { proxyPathPrefixOf } from '../request/browser-guard.ts';
 import { databaseInstanceStartTime } from '../request/database-instance.ts';
 import { leaderlessReplicaStatusToJson } from './anti-entropy.ts';

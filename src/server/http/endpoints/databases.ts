@@ -2,6 +2,7 @@
 
 import { usesLogReplication } from '../../../core/config/strategies.ts';
 import { failure } from '../../../core/errors/errors.ts';
+import { ownJsonField } from '../../operations/json-arguments.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
@@ -9,7 +10,6 @@ import { startStreamedResponse } from '../exchange/streamed-response.ts';
 import { startFeedResponse } from '../feeds/feed.ts';
 import { parseDocumentIdRange } from '../input/id-range.ts';
 import { integerQueryParameter, type QueryParameters } from '../input/query-parameters.ts';
-import { ownJsonField } from '../input/request-json.ts';
 import { awaitReadConsistency } from '../request/single-leader.ts';
 import { databaseInfoToJson } from './database.ts';
 

@@ -5,13 +5,15 @@ import { cachePolicies } from '../../../core/runtime/cache-control.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { DocumentReadOptions, DocumentRevision, OpenRevsReadOutcome } from '../../../storage/database/model.ts';
 import type { DocumentReader } from '../../../storage/database/reading/overlay-reads.ts';
-import { parseRevisionParameter } from '../documents/document-input.ts';
+import { renderDocumentForReader } from '../../operations/document-access.ts';
+import { parseRevisionParameter } from '../../operations/incoming-document.ts';
+import { readDocumentForCaller } from '../../operations/read.ts';
+import { fetchMissingRevisions } from '../../operations/roaming.ts';
 import {
   attachmentsToSend,
   type DocumentResponseOptions,
+  historyRenderOptions,
   omitUnrequestedRevHistory,
-  readDocumentOrThrow,
-  renderDocumentForReader,
   streamDocumentToResponse,
   streamDocumentWithAttachmentStubs,
 } from '../documents/document-response.ts';
@@ -27,7 +29,6 @@ import type { HttpExchange } from '../exchange/exchange.ts';
 import { sendBytesResponse, sendIfNotModified, sendJsonResponse } from '../exchange/respond.ts';
 import { StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';
 import { booleanQueryParameter, jsonQueryParameter, type QueryParameters } from '../input/query-parameters.ts';
-import { fetchMissingRevisions } from '../request/roaming.ts';
 import type { DocumentOrAttachmentPath } from '../request/router.ts';
 import { handleExplainConflict } from './conflicts.ts';
 import { handleGetLocalDocument } from './local-documents.ts';
@@ -48,29 +49,16 @@ export function handleGetDocument(
   if (target.id.startsWith('_local/') && !query.has('open_revs')) {
     return handleGetLocalDocument(exchange, database, target);
   }
-  const reader = exchange.handling.documents ?? database;
-  if (query.size === 0)
-    return sendDocument(exchange, database, readDocumentOrThrow(reader, target.id, noOptions), true);
   if (query.has('open_revs')) return readOpenRevisions(exchange, database, target.id);
   if (booleanQueryParameter(query, 'explain_conflicts')) return handleExplainConflict(exchange, database, target.id);
   if (query.get('revisions') === 'graph') return handleGetRevisionGraph(exchange, database, target.id);
-  const revision = query.get('rev');
-  const named = revision === undefined ? [] : [parseRevisionParameter(revision)];
-  const fetching = named.length > 0 && fetchMissingRevisions(exchange, database, new Map([[target.id, named]]));
-  if (fetching) return fetching.then(() => readAndSend(exchange, database, target));
-  return readAndSend(exchange, database, target);
-}
-
-function readAndSend(
-  exchange: HttpExchange,
-  database: Database,
-  target: DocumentOrAttachmentPath,
-): void | Promise<void> {
-  const { query } = exchange;
   const view = parseDocumentResponseOptions(query, query.get('atts_since'));
-  const document = readDocumentOrThrow(exchange.handling.documents ?? database, target.id, readOptions(query, view));
-  if (attachmentsToSend(document, view).length > 0) return sendWithContent(exchange, database, document, view);
-  sendDocument(exchange, database, omitUnrequestedRevHistory(document, view), hasStableResponse(query));
+  const send = (document: DocumentRevision) =>
+    attachmentsToSend(document, view).length > 0
+      ? sendWithContent(exchange, database, document, view)
+      : sendDocument(exchange, database, omitUnrequestedRevHistory(document, view), hasStableResponse(query));
+  const read = readDocumentForCaller(exchange, database, target.id, readOptions(query, view));
+  return read instanceof Promise ? read.then(send) : send(read);
 }
 
 function sendDocument(exchange: HttpExchange, database: Database, document: DocumentRevision, isStable: boolean): void {
@@ -80,7 +68,14 @@ function sendDocument(exchange: HttpExchange, database: Database, document: Docu
   if (isStable && sendIfNotModified(exchange, etag, cachePolicies.unstored)) return;
   const headers = isStable ? ['ETag', etag, ...cachePolicies.unstored] : [];
   if (document.body.length < largeBytes || exchange.method === 'HEAD') {
-    sendBytesResponse(exchange, 200, documentType, renderDocumentForReader(exchange, database, document), headers);
+    const options = historyRenderOptions(exchange, database, document);
+    sendBytesResponse(
+      exchange,
+      200,
+      documentType,
+      renderDocumentForReader(exchange, database, document, options),
+      headers,
+    );
     return;
   }
   const stream = new StreamedResponse(exchange, { headers });
@@ -94,6 +89,7 @@ function hasStableResponse(query: QueryParameters): boolean {
 }
 
 function readOptions(query: QueryParameters, view: DocumentResponseOptions): DocumentReadOptions {
+  if (query.size === 0) return noOptions;
   const revision = query.get('rev');
   const isMeta = booleanQueryParameter(query, 'meta');
   return {
@@ -152,7 +148,7 @@ async function readOpenRevisions(exchange: HttpExchange, database: Database, id:
   const view = parseDocumentResponseOptions(query, query.get('atts_since'));
   const options = { latest: booleanQueryParameter(query, 'latest'), path: view.path || view.since !== undefined };
   if (wanted !== 'all') await fetchMissingRevisions(exchange, database, new Map([[id, wanted]]));
-  const reader = exchange.handling.documents ?? database;
+  const reader = exchange.documents ?? database;
   if (wanted === 'all' && isUnknown(reader, id)) return sendGrave(exchange, database, id);
   const revisions = reader.openRevisions(id, wanted, options);
   if (acceptsMediaType(exchange, 'multipart/mixed')) await sendMixed(exchange, database, revisions, view);

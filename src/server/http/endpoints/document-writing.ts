@@ -1,48 +1,38 @@
 /** HTTP handlers (routes.ts) that write one document: PUT (as JSON or multipart), POST, DELETE and COPY. */
 
-import { limits } from '../../../core/config/config.ts';
-import { checkDocumentId, type ParsedDocument } from '../../../core/document/document.ts';
-import type { RevisionId } from '../../../core/document/graph/revision.ts';
-import type { HlcStamp } from '../../../core/document/hlc-stamp.ts';
+import type { ParsedDocument } from '../../../core/document/document.ts';
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import { failure } from '../../../core/errors/errors.ts';
 import type { Database } from '../../../storage/database/database.ts';
-import type { EditOutcome } from '../../../storage/database/model.ts';
-import { deleteSides } from '../documents/deleting-sides.ts';
-import { validateDesignDocument } from '../documents/design-document.ts';
+import { deleteDocumentForCaller } from '../../operations/delete.ts';
+import { validateDesignDocument } from '../../operations/design-document.ts';
+import { writeEditsIdempotently } from '../../operations/idempotent-writes.ts';
 import {
   buildDocumentEdit,
-  buildImplicitIncomingDocument,
-  buildReplicatedRevision,
   checkDocumentWrite,
   copyAttachmentReference,
-  type IncomingDocument,
-  isNewEditsFalseRequest,
-  type MultipartAttachmentBlobs,
-  mayOtherReplicaHaveRevision,
-  needsAsyncWriteCheck,
   parseIncomingDocument,
   parseRevisionParameter,
-  refuseLoneSurrogates,
-  refuseStaleEditEarly,
+  writtenRevisionOrThrow,
+} from '../../operations/incoming-document.ts';
+import { requireJsonObject } from '../../operations/json-arguments.ts';
+import { canonicalizeLargeDocument } from '../../operations/large-documents.ts';
+import { readDocumentOrThrow } from '../../operations/read.ts';
+import type { AdmittedDocumentWrite, WrittenDocument } from '../../operations/write.ts';
+import { admitDocumentWrite, storeDocumentWrite } from '../../operations/write.ts';
+import {
+  isNewEditsFalseRequest,
+  type MultipartAttachmentBlobs,
   requestedBaseRevision,
   storeIncomingAttachments,
-  toSkippableDocumentError,
-  writtenRevisionOrThrow,
 } from '../documents/document-input.ts';
-import { readDocumentOrThrow, requireDocumentReadAccess } from '../documents/document-response.ts';
-import { writeEditsIdempotently } from '../documents/idempotent-writes.ts';
-import { canonicalizeLargeDocument } from '../documents/large-documents.ts';
 import { readPostedDocuments } from '../documents/posted-documents.ts';
 import { storeAttachmentsOfEdit } from '../documents/undone-deletions.ts';
 import { withDocumentsFromRequestBody } from '../exchange/attachment-spooler.ts';
 import { decodeHeaderValue, type HttpExchange } from '../exchange/exchange.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import { booleanQueryParameter, decodeFormUrlEncoding, parseQueryString } from '../input/query-parameters.ts';
-import { requireJsonObject } from '../input/request-json.ts';
-import { authorizeReplicatedWrite } from '../request/access-control.ts';
 import { proxyPathPrefixOf } from '../request/browser-guard.ts';
-import { idempotencyKeyOf } from '../request/idempotency.ts';
 import type { DocumentOrAttachmentPath } from '../request/router.ts';
 import {
   authorizeAndWriteLocalDocument,
@@ -67,37 +57,15 @@ export function handlePutDocument(
   if (isRelated) return putMultipart(exchange, database, id);
   return withDocumentsFromRequestBody(exchange, database, 'document', async (value) => {
     const object = requireJsonObject(value, 'Document must be a JSON object');
-    await write(exchange, database, await admitPut(exchange, database, id, object));
+    await write(exchange, database, await admit(exchange, database, id, object));
   });
 }
 
 async function putMultipart(exchange: HttpExchange, database: Database, id: string): Promise<void> {
   const { admitted, contents } = await readMultipartDocument(exchange, database, (object) =>
-    admitPut(exchange, database, id, object),
+    admit(exchange, database, id, object),
   );
   await write(exchange, database, admitted, contents);
-}
-
-async function admitPut(
-  exchange: HttpExchange,
-  database: Database,
-  id: string,
-  object: JsonObject,
-): Promise<AdmittedWrite> {
-  // The id in the path wins over an `_id` in the body.
-  const isNamedOtherwise = Object.hasOwn(object, '_id') && object._id !== id;
-  // The object belongs to this request, and a copy of a million fields would take a second.
-  const value = isNamedOtherwise ? Object.assign(object, { _id: id }) : object;
-  const canonicalizing = canonicalizeLargeDocument(exchange, value);
-  const canonicalBody = canonicalizing && (await canonicalizing);
-  let parsed: ParsedDocument;
-  try {
-    parsed = parseIncomingDocument(exchange, value, canonicalBody);
-    checkDocumentId(id, limits.documentIdBytesMax);
-  } catch (error) {
-    throw isNewEditsFalseRequest(exchange) ? toSkippableDocumentError(error) : error;
-  }
-  return await admitWrite(exchange, database, { id, parsed }, value);
 }
 
 export async function handlePostDocument(exchange: HttpExchange, database: Database): Promise<void> {
@@ -106,104 +74,41 @@ export async function handlePostDocument(exchange: HttpExchange, database: Datab
 
 async function create(exchange: HttpExchange, database: Database, value: JsonObject): Promise<void> {
   const named = Object.hasOwn(value, '_id') ? value._id : undefined;
-  const canonicalBody = await canonicalizeLargeDocument(exchange, value);
   if (typeof named === 'string' && named.startsWith('_local/')) {
-    const local = parseLocalDocumentWrite(exchange, value, canonicalBody);
+    const local = parseLocalDocumentWrite(exchange, value, await canonicalizeLargeDocument(exchange, value));
     const rev = await authorizeAndWriteLocalDocument(exchange, database, local);
     return sendJsonResponse(exchange, 201, { ok: true, id: named, rev });
   }
-  const parsed = parseIncomingDocument(exchange, value, canonicalBody);
-  const id = parsed.id ?? idempotencyKeyOf(exchange) ?? exchange.shared.newId();
-  await write(exchange, database, await admitWrite(exchange, database, { id, parsed }, value));
+  await write(exchange, database, await admit(exchange, database, undefined, value));
 }
 
-/** A write that passed all hooks and access checks, before any content of its attachments is stored. */
-interface AdmittedWrite {
-  readonly incoming: IncomingDocument;
-  readonly isReplicated: boolean;
-  readonly base: RevisionId | undefined;
-}
-
-async function admitWrite(
+function admit(
   exchange: HttpExchange,
   database: Database,
-  incoming: IncomingDocument,
-  value: JsonObject,
-): Promise<AdmittedWrite> {
-  const isReplicated = isNewEditsFalseRequest(exchange);
-  if (isReplicated) authorizeReplicatedWrite(exchange, database);
-  const base = requestedBaseRevision(exchange, incoming.parsed.revision);
-  const named = withRevision(incoming, base);
-  const admitted = needsAsyncWriteCheck(exchange, database, incoming.id)
-    ? await checkDocumentWrite(exchange, database, named, value)
-    : named;
-  if (!isReplicated) {
-    const checking = validateDesignDocument(exchange, admitted);
-    if (checking !== undefined) await checking;
-    refuseLoneSurrogates(admitted);
-    if (admitted.parsed.attachments.length > 0) await refuseStaleEditEarly(exchange, database, admitted, base);
-  }
-  return { incoming: admitted, isReplicated, base };
+  id: string | undefined,
+  document: JsonObject,
+): Promise<AdmittedDocumentWrite> {
+  return admitDocumentWrite(exchange, database, {
+    id,
+    document,
+    isReplicated: isNewEditsFalseRequest(exchange),
+    baseOf: (inDocument) => requestedBaseRevision(exchange, inDocument),
+  });
 }
 
 async function write(
   exchange: HttpExchange,
   database: Database,
-  { incoming, isReplicated, base }: AdmittedWrite,
+  admitted: AdmittedDocumentWrite,
   contents?: MultipartAttachmentBlobs,
 ): Promise<void> {
-  const { id, parsed } = incoming;
-  if (!isReplicated && base !== undefined && booleanQueryParameter(exchange.query, 'if_changed')) {
-    await database.readable(id);
-    if (isUnchanged(exchange, database, incoming))
-      return sendDocumentWriteResponse(exchange, database, { id, revision: base });
-  }
+  const { base, isReplicated } = admitted;
   const store = isReplicated ? storeIncomingAttachments : storeAttachmentsOfEdit;
-  const attachments = parsed.attachments.length === 0 ? [] : await store(exchange, database, incoming, contents);
-  if (!isReplicated) {
-    const edit = buildDocumentEdit(exchange, incoming, base, attachments);
-    const [outcome] = await writeEditsIdempotently(exchange, database, [edit]);
-    const revision = writtenRevisionOrThrow(outcome);
-    const stamp = stampForClient(exchange, database, id, revision);
-    sendDocumentWriteResponse(exchange, database, { id, revision, deleted: parsed.deleted, stamp });
-    return;
-  }
-  const replicated = buildReplicatedRevision(exchange, incoming, attachments);
-  const [failed] = await database.insert([replicated], exchange.writeOptions);
-  if (failed?.kind === 'failed') throw toSkippableDocumentError(failed.error);
-  sendDocumentWriteResponse(exchange, database, { id, revision: replicated.revision, deleted: parsed.deleted });
-}
-
-/** Whether the write names the winner and repeats it. */
-function isUnchanged(exchange: HttpExchange, database: Database, { id, parsed }: IncomingDocument): boolean {
-  const found = database.read(id);
-  if (found.kind !== 'found' || found.document.revision !== parsed.revision || parsed.deleted) return false;
-  requireDocumentReadAccess(exchange, database, found.document);
-  const { attachments, body } = found.document;
-  const names = new Set(attachments.map(({ name }) => name));
-  return (
-    Buffer.compare(body, parsed.body) === 0 &&
-    parsed.attachments.length === names.size &&
-    parsed.attachments.every(({ kind, name }) => kind === 'stub' && names.has(name))
-  );
-}
-
-/** A client that coordinates gets the new revision's time, which it sends to the other replicas with the revision. */
-function stampForClient(
-  { writeOptions }: HttpExchange,
-  database: Database,
-  id: string,
-  revision: RevisionId,
-): HlcStamp | undefined {
-  if (writeOptions.coordinator !== 'client') return undefined;
-  const outcome = database.read(id, { revision });
-  return outcome.kind === 'found' ? outcome.document.stamp : undefined;
-}
-
-/** Puts a revision from `?rev` or `If-Match` into the parsed document, where later steps look for it. */
-function withRevision(incoming: IncomingDocument, base: RevisionId | undefined): IncomingDocument {
-  if (base === incoming.parsed.revision) return incoming;
-  return { id: incoming.id, parsed: { ...incoming.parsed, revision: base ?? incoming.parsed.revision } };
+  const written = await storeDocumentWrite(exchange, database, admitted, {
+    ifChanged: !isReplicated && base !== undefined && booleanQueryParameter(exchange.query, 'if_changed'),
+    storeAttachments: (incoming) => store(exchange, database, incoming, contents),
+  });
+  sendDocumentWriteResponse(exchange, database, written);
 }
 
 export async function handleDeleteDocument(
@@ -214,44 +119,12 @@ export async function handleDeleteDocument(
   const { id } = target;
   if (id.startsWith('_local/')) return handleDeleteLocalDocument(exchange, database, target);
   const base = requestedBaseRevision(exchange, undefined);
-  if (base === undefined) {
-    await database.readable(id);
-    const outcome = database.read(id);
-    if (outcome.kind === 'found') requireDocumentReadAccess(exchange, database, outcome.document);
-    throw outcome.kind === 'found' ? failure('conflict') : failure('not_found', outcome.kind);
-  }
-  await requireAlive(exchange, database, id, base);
-  const deletion = buildImplicitIncomingDocument(id, { revision: base, deleted: true });
-  const admitted = await checkDocumentWrite(exchange, database, deletion, {});
-  const [edit, sides] = [buildDocumentEdit(exchange, admitted, base, []), exchange.query.get('sides')];
-  const { isComplete, outcome } =
-    sides === undefined
-      ? { isComplete: false, outcome: (await writeEditsIdempotently(exchange, database, [edit]))[0] }
-      : await deleteSides(exchange, database, { ...edit, base }, sides);
-  const revision = await deletedRevision(database, id, outcome);
-  const answer = { ok: true, id, rev: revision, ...(isComplete && { sides }) };
-  sendJsonResponse(exchange, 200, answer, ['ETag', `"${revision}"`]);
-}
-
-/**
- * Refuses to delete a tombstone, since otherwise each repeated deletion would add a revision. A repetition with an idempotency
- * key passes: the edit finds its own revision. @throws TercetError `not_found`
- */
-async function requireAlive(exchange: HttpExchange, database: Database, id: string, base: RevisionId): Promise<void> {
-  if (idempotencyKeyOf(exchange) !== undefined || database.read(id).kind !== 'deleted') return;
-  if (mayOtherReplicaHaveRevision(database, id, base)) return;
-  await database.readable(id);
-  if (database.read(id).kind === 'deleted') throw failure('not_found', 'deleted');
-}
-
-/** A deletion of a document that is missing or already deleted is answered with 404, not 409. */
-async function deletedRevision(database: Database, id: string, outcome: EditOutcome | undefined): Promise<RevisionId> {
-  if (outcome?.kind === 'failed' && outcome.error.code === 'conflict') {
-    await database.readable(id);
-    const { kind } = database.read(id);
-    if (kind !== 'found') throw failure('not_found', kind);
-  }
-  return writtenRevisionOrThrow(outcome);
+  const { revision, sides } = await deleteDocumentForCaller(exchange, database, {
+    id,
+    base,
+    sides: exchange.query.get('sides'),
+  });
+  sendJsonResponse(exchange, 200, { ok: true, id, rev: revision, sides }, ['ETag', `"${revision}"`]);
 }
 
 export async function handleCopyDocument(
@@ -287,13 +160,6 @@ function parseDestination(raw: string | undefined): { readonly id: string; reado
   const id = decodeFormUrlEncoding(queryStart < 0 ? header : header.slice(0, queryStart));
   const rev = queryStart < 0 ? undefined : parseQueryString(header.slice(queryStart + 1)).get('rev');
   return { id, rev };
-}
-
-interface WrittenDocument {
-  readonly id: string;
-  readonly revision: RevisionId;
-  readonly deleted?: boolean;
-  readonly stamp?: HlcStamp | undefined;
 }
 
 export function sendDocumentWriteResponse(

@@ -8,10 +8,10 @@ import { limits } from '../../../core/config/config.ts';
 import { checkDocumentId } from '../../../core/document/document.ts';
 import { failure } from '../../../core/errors/errors.ts';
 import type { Database } from '../../../storage/database/database.ts';
+import { ownJsonField } from '../../operations/json-arguments.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { ownJsonField } from '../input/request-json.ts';
 
 /** Answers `{"ok": false}` if no replica in reach has a grave, or if this replica's quarantine is too full. */
 export async function handlePullDocumentGrave(exchange: HttpExchange, database: Database): Promise<void> {

@@ -2,9 +2,10 @@
 
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import { TercetError } from '../../../core/errors/errors.ts';
+import { requireJsonObject } from '../../operations/json-arguments.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { bufferRawBody } from '../exchange/request-body.ts';
-import { parseRequestJson, requireJsonObject } from '../input/request-json.ts';
+import { parseRequestJson } from '../input/request-json.ts';
 import { forwardUnlessLeader } from '../request/leader-forwarding.ts';
 
 /** Forwards the request to the leader. False: this node leads or has no cluster, and the handler has to answer. */

@@ -2,13 +2,13 @@
 
 import type { Database } from '../../../storage/database/database.ts';
 import { readOnlyAccessError } from '../../access/database-security.ts';
-import { buildDocumentEdit, parseIncomingDocument } from '../documents/document-input.ts';
-import { canonicalizeLargeDocument } from '../documents/large-documents.ts';
+import { authorizeDocumentWrite, isReadOnlyUser } from '../../operations/document-access.ts';
+import { buildDocumentEdit, parseIncomingDocument } from '../../operations/incoming-document.ts';
+import { ownJsonField } from '../../operations/json-arguments.ts';
+import { canonicalizeLargeDocument } from '../../operations/large-documents.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { ownJsonField } from '../input/request-json.ts';
-import { authorizeDocumentWrite, isReadOnlyUser } from '../request/access-control.ts';
 import { requireSignedInAsDeviceUser } from '../request/device-user.ts';
 
 export async function handleWritePermissionCheck(exchange: HttpExchange, database: Database): Promise<void> {

@@ -14,27 +14,26 @@ import { BoundedTaskGroup } from '../../../core/runtime/bounded-concurrency.ts';
 import { Md5AndLengthStream } from '../../../core/runtime/gzip-content.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { BlobReference } from '../../../storage/database/model.ts';
+import type { IncomingDocument } from '../../operations/incoming-document.ts';
+import { requireJsonObject } from '../../operations/json-arguments.ts';
 import {
   concurrentAttachmentBytesMax,
-  type IncomingDocument,
   isNewEditsFalseRequest,
   type MultipartAttachmentBlobs,
   reserveAttachmentQuota,
   storeAttachmentBlob,
 } from '../documents/document-input.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { documentBodyDepthMax, parseJsonBody } from '../exchange/json-body.ts';
 import {
   bodyTooLargeError,
   collectBodyChunks,
-  documentBodyDepthMax,
   GrowingBuffer,
   gunzipAttachment,
   gunzipMemoryBytes,
-  parseJsonBody,
   streamRequestBody,
 } from '../exchange/request-body.ts';
 import { type MultipartPart, parseMultipartBoundary, readMultipart } from '../input/multipart-reader.ts';
-import { requireJsonObject } from '../input/request-json.ts';
 
 /** A whole body may be as long as this many attachments of the largest size. */
 const largestAttachmentsPerBody = 4;

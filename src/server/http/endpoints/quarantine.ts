@@ -18,12 +18,12 @@ import type {
 } from '../../../storage/database/leaderless/leaderless-replica.ts';
 import type { QuarantinedRevival } from '../../../storage/database/leaderless/quarantine.ts';
 import type { EditOutcome } from '../../../storage/database/model.ts';
-import { parseRevisionParameter } from '../documents/document-input.ts';
+import { parseRevisionParameter } from '../../operations/incoming-document.ts';
+import { ownJsonField, requireJsonObject } from '../../operations/json-arguments.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendBytesResponse, sendJsonResponse, toErrorJson } from '../exchange/respond.ts';
 import { integerQueryParameter, jsonQueryParameter } from '../input/query-parameters.ts';
-import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 
 const rowsDefault = 100;
 /** Most rows of an answer, and most revisions in one request. */

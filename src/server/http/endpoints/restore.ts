@@ -31,35 +31,36 @@ import { forkRestoredSides } from '../../../storage/database/conflicts/restored-
 import type { Database } from '../../../storage/database/database.ts';
 import type { BlobReference, DocumentEdit, EditOutcome, ReplicatedRevision } from '../../../storage/database/model.ts';
 import { isDesignDocId } from '../../../storage/database/writing/write-batch.ts';
+import { documentAccessHooksOf } from '../../operations/document-access.ts';
 import {
   buildDocumentEdit,
   buildReplicatedRevision,
   checkDocumentWrite,
-  concurrentAttachmentBytesMax,
   type IncomingDocument,
-  inlineAttachmentMemoryBytes,
-  type MultipartAttachmentBlobs,
   parseIncomingDocument,
   parseRevisionParameter,
+} from '../../operations/incoming-document.ts';
+import { ownJsonField, requireJsonObject } from '../../operations/json-arguments.ts';
+import { canonicalizeLargeDocument } from '../../operations/large-documents.ts';
+import {
+  concurrentAttachmentBytesMax,
+  inlineAttachmentMemoryBytes,
+  type MultipartAttachmentBlobs,
   storeAttachmentBlob,
   storeIncomingAttachments,
 } from '../documents/document-input.ts';
-import { canonicalizeLargeDocument } from '../documents/large-documents.ts';
 import { compareForRestore } from '../documents/restore-comparison.ts';
 import { parseRestoredPurge } from '../documents/restored-purges.ts';
 import { withDocumentsFromRequestBody } from '../exchange/attachment-spooler.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { documentBodyDepthMax, parseJsonBody } from '../exchange/json-body.ts';
 import {
   collectBodyChunks,
-  documentBodyDepthMax,
-  parseJsonBody,
   requireJsonContentType,
   streamRequestBody,
   tooManyDocumentsError,
 } from '../exchange/request-body.ts';
 import { sendJsonResponse, toErrorJson } from '../exchange/respond.ts';
-import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
-import { documentAccessHooksOf } from '../request/access-control.ts';
 import { authorizeAndWriteLocalDocument, parseLocalDocumentWrite } from './local-documents.ts';
 import { readMultipartDocument } from './multipart-document.ts';
 

@@ -6,10 +6,10 @@ import { failure } from '../../../core/errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { RevsDiffResult } from '../../../storage/database/model.ts';
+import { checkRequestParameterSize } from '../../operations/json-arguments.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonListInSlices } from '../exchange/streamed-response.ts';
-import { checkRequestParameterSize } from '../input/request-json.ts';
 import { parseRevisionsByDocumentId } from './settings.ts';
 
 export async function handleRevsDiff(exchange: HttpExchange, database: Database): Promise<void> {

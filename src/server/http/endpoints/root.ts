@@ -1,11 +1,11 @@
 /** HTTP handlers (routes.ts) of CouchDB's server paths: `/`, `/_up`, `/_uuids`, `/_membership`, `/_cluster_setup`. */
 
 import { failure } from '../../../core/errors/errors.ts';
+import { ownJsonField } from '../../operations/json-arguments.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { bufferRawBody, readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse, sendJsonWithDigestIfWanted } from '../exchange/respond.ts';
 import { integerQueryParameter } from '../input/query-parameters.ts';
-import { ownJsonField } from '../input/request-json.ts';
 import { redirectToConsole, shouldRedirectToConsole } from './console.ts';
 import { forwardAdminRequestIfNotLeader } from './leader-requests.ts';
 

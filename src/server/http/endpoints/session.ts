@@ -3,11 +3,12 @@
 import { failure } from '../../../core/errors/errors.ts';
 import type { Principal } from '../../../replication/services/node-services.ts';
 import { effectiveRolesOf } from '../../../storage/database/admission/write-validator.ts';
+import { ownJsonField, requireJsonObject } from '../../operations/json-arguments.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readRequestBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import { parseQueryString } from '../input/query-parameters.ts';
-import { ownJsonField, parseRequestJson, requireJsonObject } from '../input/request-json.ts';
+import { parseRequestJson } from '../input/request-json.ts';
 import { setCookieHeaderFor } from '../request/access-control.ts';
 import { cookiesIfOriginTrusted, proxyPathPrefixOf, warnOfCrossSiteCookie } from '../request/browser-guard.ts';
 

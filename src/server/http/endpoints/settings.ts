@@ -15,18 +15,17 @@ import {
   isPublicDatabase,
   requireDatabaseAdmin,
 } from '../../access/database-security.ts';
-import { parseRevisionParameter } from '../documents/document-input.ts';
-import { limitSystemDocumentSize } from '../documents/system-document-size.ts';
+import { parseRevisionParameter } from '../../operations/incoming-document.ts';
+import { ownJsonField, requireJsonObject } from '../../operations/json-arguments.ts';
+import { fetchMissingRevisions } from '../../operations/roaming.ts';
+import { checkUserRecordSize, limitSystemDocumentSize } from '../../operations/system-document-size.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonBody, readJsonObjectBody, readOptionalJsonBody } from '../exchange/request-body.ts';
 import { sendBytesResponse, sendJsonResponse } from '../exchange/respond.ts';
-import { checkUserRecordSize } from '../exchange/storage-quota.ts';
 import { startStreamedResponse } from '../exchange/streamed-response.ts';
-import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { requireDatabaseAccessLevel } from '../request/access-control.ts';
 import { databaseInstanceStartTime } from '../request/database-instance.ts';
 import { isOfMovingReplica } from '../request/moving-replica.ts';
-import { fetchMissingRevisions } from '../request/roaming.ts';
 import { listIndexDefinitionsInUse } from '../views/design-views.ts';
 import { forwardAdminRequestIfNotLeader, tryClusterReadBarrier } from './leader-requests.ts';
 

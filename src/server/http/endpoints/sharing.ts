@@ -22,12 +22,12 @@ import {
   listGrantedRights,
   requireServerAdmin,
 } from '../../access/database-security.ts';
+import { ownJsonField } from '../../operations/json-arguments.ts';
 import { formatSharedDatabasesCursor, wasClusterRolledBack } from '../../sync/shared-list-position.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { requireJsonContentType } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import { readEnumParameter, readIntegerParameter, requestParameterReaderOfJson } from '../input/parameter-source.ts';
-import { ownJsonField } from '../input/request-json.ts';
 import { requireDatabaseAccessLevel } from '../request/access-control.ts';
 import { databaseInstanceStartTime } from '../request/database-instance.ts';
 import { forwardAdminRequestIfNotLeader, readForwardableBody, tryClusterReadBarrier } from './leader-requests.ts';

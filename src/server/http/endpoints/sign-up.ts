@@ -12,10 +12,11 @@ import {
   parseIncomingDocument,
   refuseLoneSurrogates,
   writtenRevisionOrThrow,
-} from '../documents/document-input.ts';
+} from '../../operations/incoming-document.ts';
+import { ownJsonField, requireJsonObject } from '../../operations/json-arguments.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readRequestBody, requireJsonContentType } from '../exchange/request-body.ts';
-import { ownJsonField, parseRequestJson, requireJsonObject } from '../input/request-json.ts';
+import { parseRequestJson } from '../input/request-json.ts';
 import { sendDocumentWriteResponse } from './document-writing.ts';
 
 export async function handleSignUp(exchange: HttpExchange, users: Database): Promise<void> {

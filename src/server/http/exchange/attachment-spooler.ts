@@ -23,12 +23,11 @@ import {
 import { StreamingBase64Decoder } from '../input/base64-decoder.ts';
 import type { BodyMemoryReservation } from '../memory/body-memory.ts';
 import type { HttpExchange } from './exchange.ts';
+import { documentBodyDepthMax, parseJsonBody } from './json-body.ts';
 import {
   bodyTooLargeError,
-  documentBodyDepthMax,
   GrowingBuffer,
   hasRequestBody,
-  parseJsonBody,
   readJsonBody,
   reserveBodyMemory,
   streamRequestBody,

@@ -1,7 +1,10 @@
-/** `HttpExchange`, the context that the router and every endpoint get: one HTTP request, its response and its user. */
+/**
+ * One request of a client, its user, and the way back for its answer. Routing works on a `ClientExchange`, which is an HTTP request or a
+ * call over a WebSocket (socket/socket-call.ts). The endpoints get an `HttpExchange`.
+ */
 
 import { isUtf8 } from 'node:buffer';
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import { failure, type TercetError } from '../../../core/errors/errors.ts';
 import type { SessionPosition } from '../../../core/replication/session-positions.ts';
@@ -12,6 +15,7 @@ import type { LeadershipServices, NodeServices, Principal } from '../../../repli
 import type { Database } from '../../../storage/database/database.ts';
 import type { DocumentReader } from '../../../storage/database/reading/overlay-reads.ts';
 import type { DatabaseWriteOptions } from '../../../storage/database/writing/write-path.ts';
+import type { Caller } from '../../operations/caller.ts';
 import { parseQueryString, type QueryParameters } from '../input/query-parameters.ts';
 import { parseRequestUrl } from '../input/request-url.ts';
 import type { RequestBodyMemoryLimiter } from '../memory/body-memory.ts';
@@ -25,6 +29,7 @@ import type { FairConnectionLimiter } from './connection-limiter.ts';
 import type { DatabaseUpdatesFeed } from './database-updates-feed.ts';
 import type { RequestForwarder } from './forwarder.ts';
 import type { HttpCounters } from './http-counters.ts';
+import { documentBodyDepthMax, parseJsonBody } from './json-body.ts';
 
 export interface HttpServerState {
   readonly services: NodeServices;
@@ -118,6 +123,9 @@ export interface BodyUploadProgress {
  */
 export const clientDisconnectedError = new Error('The client has closed its connection.');
 
+/** Shorter requests have no long documents. */
+const shortRequestBytesMax = 262_144;
+
 const noWriteOptions: DatabaseWriteOptions = {};
 
 const anonymousPrincipal: Principal = { name: undefined, roles: [], isAdmin: false, isPeer: false, by: 'anonymous' };
@@ -148,27 +156,20 @@ interface RequestTrace {
   recordResponse(status: number, headers: readonly string[]): readonly string[];
 }
 
-export class HttpExchange {
-  /** By the monotonic clock. */
+export abstract class ClientExchange implements Caller {
   readonly startedAtMs: number;
   readonly shared: HttpServerState;
   readonly services: NodeServices;
-  readonly request: IncomingMessage;
-  readonly response: ServerResponse;
   readonly method: string;
+  readonly url: string;
+  readonly headers: IncomingHttpHeaders;
   readonly segments: readonly string[];
   readonly query: QueryParameters;
-  readonly expectsContinue: boolean;
-  readonly takeOver: HttpExchangeOptions['takeOver'];
+  takeOver: HttpExchangeOptions['takeOver'];
   /** Set by the router before any handler runs, and again when the user's roles change. */
   principal: Principal = anonymousPrincipal;
   /** Present for a request that was not answered at once, if its rights can end. */
   grant: InFlightRequestAccessGrant | undefined;
-  /** Set by the router once the user is known to have the right to the route. Until then only a small body is read. */
-  hasRight = false;
-  /** A `Set-Cookie` value for the answer. */
-  renewedCookie: string | undefined;
-  closesConnection: boolean;
   /** Set before a handler runs, from the result of routing the request. */
   handling: RequestConsistencyOptions = defaultRequestConsistencyOptions;
   /** The replica that the database had when the request was routed. */
@@ -177,45 +178,37 @@ export class HttpExchange {
   routedReference: number | undefined;
   /** The body as received, if it is small and has been read. It can be forwarded, perhaps twice. */
   bufferedBody: Buffer | undefined;
-  /** Attachments of the body that went to the disk while it arrived. */
-  attachmentSpooler: AttachmentSpooler | undefined;
   /** The sizes up to which this request may write. Only a restore has others than the node. */
-  contentLimits: { readonly documentBytesMax: number; readonly attachmentBytesMax: number };
+  contentLimits: Caller['contentLimits'];
   trace: RequestTrace | undefined;
   /** Present for a request whose changes the audit log records; see request/audit.ts. */
   audit: AuditTrail | undefined;
-  /** The small body of an admin's request, or a handler's summary of a larger one, for the audit log. */
-  requested: JsonObject | undefined;
-  isAnsweredByPeer = false;
   #signal: AbortSignal | undefined;
 
   /** @throws TercetError `bad_request` for a target that cannot be understood */
-  constructor(
-    shared: HttpServerState,
-    request: IncomingMessage,
-    response: ServerResponse,
-    { expectsContinue, takeOver }: HttpExchangeOptions,
-  ) {
-    const target = parseRequestUrl(request.url ?? '/');
+  constructor(shared: HttpServerState, { headers, method, url }: Pick<ClientExchange, 'headers' | 'method' | 'url'>) {
+    const target = parseRequestUrl(url);
     this.startedAtMs = shared.services.clock.monotonic();
     this.shared = shared;
     this.services = shared.services;
     this.contentLimits = shared.services.http.limits;
-    this.request = request;
-    this.response = response;
-    this.method = methodOf(request);
+    this.method = method;
+    this.url = url;
+    this.headers = headers;
     this.segments = target.segments;
     this.query = parseQueryString(target.query);
-    this.expectsContinue = expectsContinue;
-    this.takeOver = takeOver;
-    // An editor that is turned away may have sent frames already.
-    this.closesConnection = takeOver !== undefined;
   }
+
+  abstract get remoteAddress(): string | undefined;
+  abstract get isClientGone(): boolean;
+  abstract get hasBegunAnswer(): boolean;
+  /** Calls back when the answer is complete or the client has gone, at once if that has happened. The result cancels the call. */
+  abstract whenOver(then: () => void): () => void;
 
   /** Whose work this request is, where work is shared fairly: the user's, or without a name the address's. */
   get tenant(): Tenant {
     const { name } = this.principal;
-    return name === undefined ? `address:${this.request.socket.remoteAddress}` : `user:${name}`;
+    return name === undefined ? `address:${this.remoteAddress}` : `user:${name}`;
   }
 
   get writeOptions(): DatabaseWriteOptions {
@@ -224,12 +217,43 @@ export class HttpExchange {
   }
 
   get clientAddress(): string {
-    return this.principal.address ?? this.request.socket.remoteAddress ?? '';
+    return this.principal.address ?? this.remoteAddress ?? '';
   }
 
-  /** To be called after a wait, so that no more work is done for nobody. @throws clientDisconnectedError */
+  get documents(): DocumentReader | undefined {
+    return this.handling.documents;
+  }
+
+  get idempotencyKey(): string | undefined {
+    return this.header('idempotency-key');
+  }
+
+  get coordinatorKey(): string | undefined {
+    return this.query.get('write_key');
+  }
+
+  get isRetry(): boolean {
+    return this.query.get('retry') === 'true';
+  }
+
+  get hasShortArguments(): boolean {
+    const { bufferedBody, headers } = this;
+    return (
+      Number(headers['content-length'] ?? bufferedBody?.length) < shortRequestBytesMax && !headers['content-encoding']
+    );
+  }
+
+  newId(): string {
+    return this.shared.newId();
+  }
+
+  parseDocuments(bytes: Buffer): unknown {
+    return parseJsonBody(this, bytes, { depthMin: documentBodyDepthMax });
+  }
+
+  /** @throws clientDisconnectedError */
   mustHaveClient(): void {
-    if (this.response.destroyed) throw clientDisconnectedError;
+    if (this.isClientGone) throw clientDisconnectedError;
   }
 
   /** Aborts when the answer is complete or the client has gone. It is made on first use, because most requests need none. */
@@ -256,7 +280,56 @@ export class HttpExchange {
       throw failure('service_unavailable', 'The database was replaced while the request waited; try again.');
   }
 
-  /** Calls back when the answer is complete or the client has gone, at once if that has happened. The result cancels the call. */
+  /** A header that may occur once. */
+  header(name: string): string | undefined {
+    const value = this.headers[name];
+    return Array.isArray(value) ? value[0] : value;
+  }
+}
+
+export class HttpExchange extends ClientExchange {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  readonly expectsContinue: boolean;
+  /** Set by the router once the user is known to have the right to the route. Until then only a small body is read. */
+  hasRight = false;
+  /** A `Set-Cookie` value for the answer. */
+  renewedCookie: string | undefined;
+  closesConnection: boolean;
+  /** Attachments of the body that went to the disk while it arrived. */
+  attachmentSpooler: AttachmentSpooler | undefined;
+  /** The small body of an admin's request, or a handler's summary of a larger one, for the audit log. */
+  requested: JsonObject | undefined;
+  isAnsweredByPeer = false;
+
+  /** @throws TercetError `bad_request` for a target that cannot be understood */
+  constructor(
+    shared: HttpServerState,
+    request: IncomingMessage,
+    response: ServerResponse,
+    { expectsContinue, takeOver }: HttpExchangeOptions,
+  ) {
+    super(shared, { method: methodOf(request), url: request.url ?? '/', headers: request.headers });
+    this.request = request;
+    this.response = response;
+    this.expectsContinue = expectsContinue;
+    this.takeOver = takeOver;
+    // An editor that is turned away may have sent frames already.
+    this.closesConnection = takeOver !== undefined;
+  }
+
+  get remoteAddress(): string | undefined {
+    return this.request.socket.remoteAddress;
+  }
+
+  get isClientGone(): boolean {
+    return this.response.destroyed;
+  }
+
+  get hasBegunAnswer(): boolean {
+    return this.response.headersSent;
+  }
+
   whenOver(then: () => void): () => void {
     if (this.response.destroyed) then();
     else this.response.on('close', then);
@@ -270,12 +343,6 @@ export class HttpExchange {
   endWithClient(): void {
     this.shared.endWithClient.add(this.response);
     if (clientConnectionOf(this.request).isHalfClosed) this.response.destroy();
-  }
-
-  /** A header that may occur once. */
-  header(name: string): string | undefined {
-    const value = this.request.headers[name];
-    return Array.isArray(value) ? value[0] : value;
   }
 }
 

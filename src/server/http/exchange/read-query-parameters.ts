@@ -6,17 +6,17 @@ import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import { failure } from '../../../core/errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import {
+  checkRequestParameterSize,
+  extractSmallBodyParameters,
+  ownJsonField,
+  requireJsonObject,
+} from '../../operations/json-arguments.ts';
+import {
   mergeQueryParameters,
   type QueryParameters,
   queryParametersOfBody,
   withKeysParameter,
 } from '../input/query-parameters.ts';
-import {
-  checkRequestParameterSize,
-  extractSmallBodyParameters,
-  ownJsonField,
-  requireJsonObject,
-} from '../input/request-json.ts';
 import type { HttpExchange } from './exchange.ts';
 import { hasRequestBody, readJsonObjectBody } from './request-body.ts';
 

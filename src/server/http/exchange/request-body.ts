@@ -15,10 +15,8 @@ import { failure, type TercetError } from '../../../core/errors/errors.ts';
 import { gunzipStream } from '../../../core/runtime/gzip-content.ts';
 import type { Clock } from '../../../core/runtime/ports.ts';
 import { Ticker } from '../../../core/runtime/ticker.ts';
-import type { Tenant } from '../../../core/runtime/time-slices.ts';
 import type { HttpLimits } from '../../../replication/services/node-services.ts';
-import type { JsonMemoryEstimate } from '../input/json-memory-estimate.ts';
-import { parseLargeRequestJson, parseRequestJson, requireJsonObject } from '../input/request-json.ts';
+import { requireJsonObject } from '../../operations/json-arguments.ts';
 import type { BodyMemoryReservation } from '../memory/body-memory.ts';
 import {
   type BodyUploadProgress,
@@ -26,14 +24,11 @@ import {
   type HttpExchange,
   type SlowBodyWatchdog,
 } from './exchange.ts';
+import { limitedTenant, parseJsonBody } from './json-body.ts';
 
 /** Smaller bodies are kept in memory, so that their requests can begin anew, or go to the next leader. */
 export const bufferedBodyBytesMax = 65_536;
 const lingerMs = 2_000;
-/** Levels of nesting around a document, as in `{"docs":[…]}`. parseDocument checks the documents themselves. */
-const envelopeDepth = 4;
-/** Documents are read down to this depth, so that one that is nested too deep is refused alone, and not with its request. */
-export const documentBodyDepthMax = 1_000;
 const watchIntervalMs = 250;
 /** A body may take longer than `requestTimeMsMax` while it arrives at least at this pace. */
 const paceBytesPerSecondMin = 16_384;
@@ -46,10 +41,6 @@ const chunkOverheadBytes = 128;
 export const gunzipMemoryBytes = 1_000_000;
 /** The memory of a larger body stays counted until the request is answered, because its documents need as much again. */
 const releasedEarlyBytesMax = 1_048_576;
-/** A shorter text is parsed at once. It cannot become much more than the buffers of its connection. */
-const unestimatedBytesMax = 2_048;
-/** The shortest field of an object with very many: `"abc":0,`. */
-const fieldBytesMin = 8;
 
 interface BodyLimit {
   readonly bytesMax: number;
@@ -157,10 +148,6 @@ function reserveUntilEvicted(exchange: HttpExchange): BodyMemoryReservation {
   return bodyMemory.reserve((error) => bodyWatchdog.abort(exchange.request, error), limitedTenant(exchange));
 }
 
-function limitedTenant(exchange: HttpExchange): Tenant | undefined {
-  return exchange.principal.isAdmin ? undefined : exchange.tenant;
-}
-
 /**
  * Reads a JSON body of any content type, nested as deep as the limits or `depthMin` allow. @throws as readRequestBody, and
  * `bad_request` for invalid JSON
@@ -170,51 +157,6 @@ export async function readJsonBody(exchange: HttpExchange, depthMin = 0): Promis
   const tooLong = () => bodyTooLargeError('requestBodyBytesMax', requestBodyBytesMax);
   const bytes = await readRequestBody(exchange, requestBodyBytesMax, tooLong);
   return parseJsonBody(exchange, bytes, { depthMin, contentType: exchange.header('content-type') });
-}
-
-/**
- * Parses JSON of a request, if the node has memory for its values. For all but short texts it returns a promise.
- * @throws TercetError `bad_request`, `too_large`, `service_unavailable`
- */
-export function parseJsonBody(
-  exchange: HttpExchange,
-  bytes: Buffer,
-  { contentType, depthMin }: { readonly depthMin: number; readonly contentType?: string | undefined },
-): unknown {
-  const depthMax = Math.max(exchange.services.http.limits.jsonDepthMax + envelopeDepth, depthMin);
-  if (bytes.length <= unestimatedBytesMax) return parseRequestJson(bytes, depthMax, contentType);
-  // Nodes copy what one of them has acknowledged, so they do not refuse each other.
-  const admit = exchange.principal.isPeer
-    ? () => undefined
-    : parsedMemoryAdmitter(exchange, depthMin === documentBodyDepthMax);
-  return parseLargeRequestJson(bytes, { admit, contentType, depthMax, tenant: exchange.tenant });
-}
-
-/** Reserves memory for the values of a body until the request is answered. */
-function parsedMemoryAdmitter(exchange: HttpExchange, hasDocuments: boolean): (estimate: JsonMemoryEstimate) => void {
-  const { parsedMemory } = exchange.shared;
-  const { documentBytesMax } = exchange.contentLimits;
-  // The widest object outside of documents is the body of `_revs_diff`.
-  const [limit, fieldsMax] = !hasDocuments
-    ? ['comparedRevisionsMax', limits.comparedRevisionsMax]
-    : exchange.principal.isAdmin
-      ? ['documentBytesMax', Math.max(limits.objectMembersMax, documentBytesMax / fieldBytesMin)]
-      : ['objectMembersMax', limits.objectMembersMax];
-  let reservation: BodyMemoryReservation | undefined;
-  exchange.whenOver(() => reservation?.release());
-  return ({ bytes, widestObjectFields }) => {
-    exchange.mustHaveClient();
-    if (bytes > parsedMemory.tenantBytesMax) {
-      const reason =
-        `The values of the request's body need more than ${parsedMemory.tenantBytesMax} bytes of memory ` +
-        '(parsedMemoryBytesMax). Send fewer at once.';
-      throw failure('too_large', reason, { limit: 'parsedMemoryBytesMax' });
-    }
-    if (widestObjectFields > fieldsMax)
-      throw failure('too_large', `An object of the request has too many fields (${limit}).`, { limit });
-    reservation?.release();
-    reservation = parsedMemory.reserveAtOnce(bytes, limitedTenant(exchange));
-  };
 }
 
 /**

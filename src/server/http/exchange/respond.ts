@@ -188,14 +188,9 @@ function leaderAddress(exchange: HttpExchange): string {
 function writeOutcome(exchange: HttpExchange, error: TercetError): FailedWriteOutcome {
   // A defect may have happened after the write, so only errors from the table promise that the write did not happen.
   if (error.code === 'internal_server_error') return 'unknown';
-  if (!isRetriedWrite(exchange)) return error.writeOutcome;
+  if (!exchange.isRetry) return error.writeOutcome;
   // Nodes alter the documents of `_users`, and so do not recognise an earlier attempt there.
   return error.coversEarlierAttempts && exchange.segments[0] !== '_users' ? 'did_not_happen' : 'unknown';
-}
-
-/** Whether the client says that an earlier attempt may have arrived. `Tercet-Write` then speaks of all attempts. */
-export function isRetriedWrite({ query }: HttpExchange): boolean {
-  return query.get('retry') === 'true';
 }
 
 /** The row for a failed item inside a larger answer. */

@@ -12,6 +12,7 @@ import { type ChangesFilterName, parseChangesFilterName } from '../../../replica
 import type { Database } from '../../../storage/database/database.ts';
 import { buildFilterFunctionRequest } from '../../../storage/database/feed/filter-request.ts';
 import type { ChangesFilter } from '../../../storage/database/model.ts';
+import { checkRequestParameterSize, ownJsonField, requireJsonObject } from '../../operations/json-arguments.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import {
   jsonQueryParameter,
@@ -19,7 +20,6 @@ import {
   type QueryParameters,
   queryParametersOfBody,
 } from '../input/query-parameters.ts';
-import { checkRequestParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
 
 const secretHeaders = /^(?:authorization|cookie|x-auth-couchdb-token|tercet-.*)$/;
 

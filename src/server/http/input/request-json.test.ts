@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { ownJsonField, parseRequestJson, requireJsonObject } from './request-json.ts';
+import { ownJsonField, requireJsonObject } from '../../operations/json-arguments.ts';
+import { parseRequestJson } from './request-json.ts';
 
 const parse = (text: string | Buffer, depthMax = 4) => parseRequestJson(Buffer.from(text), depthMax);
 

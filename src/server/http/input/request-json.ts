@@ -1,15 +1,12 @@
 /** Parses the JSON bodies of HTTP requests for all endpoints, large ones in time slices, with CouchDB's errors. */
 
 import { isUtf8 } from 'node:buffer';
-import { limits } from '../../../core/config/config.ts';
 import {
   CharsetDecodingError,
   decodeCharsetInChunks,
   detectNonUtf8Charset,
   isUtf16Charset,
 } from '../../../core/document/charsets.ts';
-import { isLargeJsonValue } from '../../../core/document/json/canonical-json.ts';
-import { isJsonObject, type JsonObject, keysInSourceOrder } from '../../../core/document/json/json-values.ts';
 import { parseLosslessJson } from '../../../core/document/json/lossless-json.ts';
 import { JsonParseError } from '../../../core/document/json/lossless-json-parser.ts';
 import { failure } from '../../../core/errors/errors.ts';
@@ -18,8 +15,6 @@ import { runInTimeSlices, type Tenant } from '../../../core/runtime/time-slices.
 import { jsonParseChunkBytes, parseJsonIncrementally } from './incremental-json.ts';
 import { estimateJsonMemory, type JsonMemoryEstimate } from './json-memory-estimate.ts';
 
-/** No endpoint knows a tenth as many. */
-const parametersMax = 1_000;
 const byteOrderMark = Buffer.from('\ufeff');
 
 /**
@@ -95,32 +90,4 @@ function refusalFor(cause: unknown): unknown {
 /** `application/json; charset="ISO-8859-1"` names ISO-8859-1. */
 function charsetOf(contentType: string | undefined): string | undefined {
   return contentType === undefined ? undefined : /;\s*charset\s*=\s*"?([^\s";]+)/i.exec(contentType)?.[1];
-}
-
-/** @throws TercetError `bad_request` if the value is not an object */
-export function requireJsonObject(value: unknown, reason = 'Request body must be a JSON object'): JsonObject {
-  if (!isJsonObject(value)) throw failure('bad_request', reason);
-  return value;
-}
-
-/** `__proto__` and inherited names get no special treatment. */
-export function ownJsonField(object: JsonObject, name: string): unknown {
-  return Object.hasOwn(object, name) ? object[name] : undefined;
-}
-
-/** A value that is short enough to be looked at, copied and shown in one step. @throws TercetError `too_large` */
-export function checkRequestParameterSize<Value>(value: Value): Value {
-  if (!isLargeJsonValue(value, limits.parameterBytesMax)) return value;
-  const reason = `A key or the other parameters have more than ${limits.parameterBytesMax} bytes (parameterBytesMax).`;
-  throw failure('too_large', reason, { limit: 'parameterBytesMax' });
-}
-
-/** The parameters in a body, without its `long` fields, which have limits of their own. @throws as {@link checkRequestParameterSize} */
-export function extractSmallBodyParameters(body: JsonObject, long: readonly string[]): JsonObject {
-  const names = keysInSourceOrder(body);
-  if (names.length > parametersMax)
-    throw failure('too_large', `The request has more than ${parametersMax} parameters.`);
-  return checkRequestParameterSize(
-    Object.fromEntries(names.flatMap((name) => (long.includes(name) ? [] : [[name, body[name]]]))),
-  );
 }

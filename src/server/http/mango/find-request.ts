@@ -7,9 +7,9 @@ import { failure } from '../../../core/errors/errors.ts';
 import type { MangoIndexName } from '../../../core/query/mango/planner.ts';
 import type { QueryPlanOptions } from '../../../core/selectors/selector-evaluator.ts';
 import { TimeLimitedSelector } from '../../../core/selectors/time-limited-selector.ts';
+import { extractSmallBodyParameters, ownJsonField } from '../../operations/json-arguments.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonObjectBody } from '../exchange/request-body.ts';
-import { extractSmallBodyParameters, ownJsonField } from '../input/request-json.ts';
 import { decodePaginationBookmark, type PaginationBookmark } from './bookmark.ts';
 import {
   formatValueForError,

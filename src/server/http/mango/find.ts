@@ -3,7 +3,7 @@
 import { parseFieldPath } from '../../../core/document/json/field-paths.ts';
 import type { QueryPlan } from '../../../core/query/mango/planner.ts';
 import type { Database } from '../../../storage/database/database.ts';
-import { renderDocumentForReader } from '../documents/document-response.ts';
+import { renderDocumentForReader } from '../../operations/document-access.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import type { FlatHeaderList } from '../exchange/respond.ts';
 import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';

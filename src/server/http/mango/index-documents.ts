@@ -19,8 +19,8 @@ import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import { TimeLimitedSelector } from '../../../core/selectors/time-limited-selector.ts';
 import type { DesignDocumentIndexes, IndexDefinition } from '../../../replication/services/indexes.ts';
 import type { Database } from '../../../storage/database/database.ts';
+import { ownJsonField, requireJsonObject } from '../../operations/json-arguments.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { type MangoSortSpec, parseMangoSortSpec } from './request-fields.ts';
 
 export const mangoDesignDocumentLanguage = 'query';

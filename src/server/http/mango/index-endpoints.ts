@@ -13,21 +13,21 @@ import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import { TimeLimitedSelector } from '../../../core/selectors/time-limited-selector.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { EditOutcome } from '../../../storage/database/model.ts';
-import { validateDesignDocument } from '../documents/design-document.ts';
+import { validateDesignDocument } from '../../operations/design-document.ts';
 import {
   buildDocumentEdit,
   checkDocumentWrite,
   parseIncomingDocument,
   writtenRevisionOrThrow,
-} from '../documents/document-input.ts';
-import { canonicalizeLargeDocument } from '../documents/large-documents.ts';
-import { limitSystemDocumentSize } from '../documents/system-document-size.ts';
+} from '../../operations/incoming-document.ts';
+import { checkRequestParameterSize, ownJsonField, requireJsonObject } from '../../operations/json-arguments.ts';
+import { canonicalizeLargeDocument } from '../../operations/large-documents.ts';
+import { limitSystemDocumentSize } from '../../operations/system-document-size.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse, toErrorJson } from '../exchange/respond.ts';
 import { sendJsonListInSlices } from '../exchange/streamed-response.ts';
 import { integerQueryParameter } from '../input/query-parameters.ts';
-import { checkRequestParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { toDesignDocumentId } from './find-request.ts';
 import {
   allDocsIndexJson,

@@ -4,7 +4,7 @@ import { limits } from '../../../core/config/config.ts';
 import { isLargeJsonValue } from '../../../core/document/json/canonical-json.ts';
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import { failure, type TercetError } from '../../../core/errors/errors.ts';
-import { ownJsonField } from '../input/request-json.ts';
+import { ownJsonField } from '../../operations/json-arguments.ts';
 
 const formattedLengthMax = 200;
 

@@ -11,7 +11,7 @@ import { type IndexScan, idPlaceInIndex, type MangoIndex, type QueryPlan } from 
 import type { IndexSnapshot } from '../../../replication/services/indexes.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { DocumentRevision } from '../../../storage/database/model.ts';
-import { renderDocumentForReader } from '../documents/document-response.ts';
+import { renderDocumentForReader } from '../../operations/document-access.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import type { PaginationBookmark } from './bookmark.ts';
 import { sortsIdsByCodeUnits } from './choose-plan.ts';

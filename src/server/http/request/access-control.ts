@@ -11,16 +11,10 @@
 
 import { failure, TercetError } from '../../../core/errors/errors.ts';
 import { peerProofFromHeaders } from '../../../core/runtime/peer-proof-headers.ts';
-import type {
-  DocumentAccessHooks,
-  Principal,
-  RequestCredentials,
-} from '../../../replication/services/node-services.ts';
+import type { Principal, RequestCredentials } from '../../../replication/services/node-services.ts';
 import type { Database } from '../../../storage/database/database.ts';
-import { templatesDatabaseName } from '../../../storage/database/databases.ts';
 import { isDbLockedByRestore } from '../../../storage/database/unfinished-restores.ts';
 import {
-  isDatabaseMember,
   readOnlyAccessError,
   requireDatabaseAdmin,
   requireDatabaseReader,
@@ -28,6 +22,7 @@ import {
 } from '../../access/database-security.ts';
 import { onBehalfOfHeader } from '../../access/on-behalf-of.ts';
 import { metricsReaderRole, settingsAllowSignUp, userDocumentIdPrefix } from '../../access/user-documents.ts';
+import { documentAccessHooksOf, isReadOnlyUser } from '../../operations/document-access.ts';
 import type { HttpExchange, ReadWriteIntent } from '../exchange/exchange.ts';
 import { cookiesIfOriginTrusted, isClientUsingTls, proxyPathPrefixOf, requireLoopbackHost } from './browser-guard.ts';
 
@@ -137,14 +132,6 @@ export function authorizeDatabaseRequest(
   if (exchange.grant !== undefined) exchange.grant.security = database.security();
 }
 
-/** Whether an admitted user may not write. A reader who is removed while his request runs stays one, and so gains nothing. */
-export function isReadOnlyUser(exchange: HttpExchange, database: Database): boolean {
-  return (
-    documentAccessHooksOf(exchange, database) === undefined &&
-    !isDatabaseMember(exchange.principal, database.security())
-  );
-}
-
 /** PouchDB keeps a checkpoint in the database from which it pulls, so readers write local documents too. */
 export function isLocalDocumentWrite({ method, segments: [, id = ''] }: HttpExchange): boolean {
   return (method === 'PUT' || method === 'DELETE') && (id === '_local' || id.startsWith('_local/'));
@@ -170,26 +157,6 @@ export function hasDatabaseAccessLevel(
  */
 export function requireLocalDocumentAccess(exchange: HttpExchange, database: Database): void {
   requireDatabaseAccessLevel(exchange, database, 'list');
-}
-
-/** Refuses readers. Design documents control a database, so only its admins write them. @throws TercetError `unauthorized`, `forbidden` */
-export function authorizeDocumentWrite(exchange: HttpExchange, database: Database, id: string): void {
-  if (isReadOnlyUser(exchange, database)) throw readOnlyAccessError();
-  if (exchange.principal.isAdmin || !id.startsWith('_design/')) return;
-  requireDatabaseAdmin(exchange.principal, database.security());
-}
-
-/**
- * A replicated revision can open a conflict. A user could keep an account or its roles in the losing side, which wins when an admin
- * deletes the other one. So where hooks guard documents, only admins replicate. @throws TercetError `unauthorized`, `forbidden`
- */
-export function authorizeReplicatedWrite(exchange: HttpExchange, database: Database): void {
-  if (documentAccessHooksOf(exchange, database) !== undefined) requireServerAdmin(exchange.principal);
-}
-
-export function documentAccessHooksOf(exchange: HttpExchange, database: Database): DocumentAccessHooks | undefined {
-  const { access, sharing } = exchange.services;
-  return database.name === templatesDatabaseName ? sharing?.templateHooks : access.documentHooks?.(database.name);
 }
 
 /** Whether the request creates a user without the rights of an admin, and may. */

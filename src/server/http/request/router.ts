@@ -9,6 +9,7 @@ import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import type { ClusterServices, Principal } from '../../../replication/services/node-services.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import { isSystemDatabase } from '../../../storage/database/databases.ts';
+import { documentAccessHooksOf } from '../../operations/document-access.ts';
 import { tooManyConnectionsError } from '../exchange/connection-limiter.ts';
 import { corsPreflightHeaders } from '../exchange/cors.ts';
 import type { HttpExchange, NodeRoutingResult } from '../exchange/exchange.ts';
@@ -17,7 +18,6 @@ import {
   authenticateRequest,
   authorizeDatabaseRequest,
   type DatabaseAccessLevel,
-  documentAccessHooksOf,
   isAllowedSignUp,
   requireServerAccessLevel,
   type ServerAccessLevel,

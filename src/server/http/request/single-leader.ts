@@ -24,7 +24,6 @@ import {
   type ReadWriteIntent,
   type RequestConsistencyOptions,
 } from '../exchange/exchange.ts';
-import { isRetriedWrite } from '../exchange/respond.ts';
 import { explainLostQuorum } from '../exchange/unreachable-peers.ts';
 import { parseRequestedWriteAck } from '../input/ack-parameters.ts';
 import { booleanQueryParameter, integerQueryParameter } from '../input/query-parameters.ts';
@@ -118,7 +117,7 @@ function mayForwardEdit(exchange: HttpExchange, cluster: LeadershipServices): bo
   const isMultipart = exchange.header('content-type')?.toLowerCase().startsWith('multipart/') === true;
   const isHere = exchange.header(forwardedByNodeHeader) === undefined && cluster.followerWrites === 'forward';
   // The answer to a forwarded edit does not say whether a conflict covers earlier attempts.
-  if (isRetriedWrite(exchange)) return false;
+  if (exchange.isRetry) return false;
   return cluster.forwardsEdits && isHere && isDocument && !isMultipart && !name.startsWith('_');
 }
 

@@ -10,7 +10,7 @@ import type {
 } from '../../../replication/services/indexes.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { DocumentRevision } from '../../../storage/database/model.ts';
-import { ownJsonField } from '../input/request-json.ts';
+import { ownJsonField } from '../../operations/json-arguments.ts';
 import {
   mangoDesignDocumentLanguage,
   mangoIndexDefinitionOf,

@@ -1,18 +1,15 @@
 /**
- * Encodes long documents as canonical JSON in time slices, for the HTTP write handlers, so that other requests are
+ * Encodes long documents as canonical JSON in time slices, for all writes of clients, so that other requests are
  * served in between. A document of 50 MB takes over a second, and a leader that is silent so long is taken for dead.
  */
 
-import { bodyFieldNamesOf } from '../../../core/document/document.ts';
-import { canonicalJsonChunks, isLargeJsonValue } from '../../../core/document/json/canonical-json.ts';
-import { isJsonObject, type JsonObject } from '../../../core/document/json/json-values.ts';
-import { TercetError } from '../../../core/errors/errors.ts';
-import { concatBuffersYielding } from '../../../core/runtime/concat-buffers.ts';
-import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
-import type { HttpExchange } from '../exchange/exchange.ts';
-
-/** Shorter requests have no long documents. */
-const requestBytesMin = 262_144;
+import { bodyFieldNamesOf } from '../../core/document/document.ts';
+import { canonicalJsonChunks, isLargeJsonValue } from '../../core/document/json/canonical-json.ts';
+import { isJsonObject, type JsonObject } from '../../core/document/json/json-values.ts';
+import { TercetError } from '../../core/errors/errors.ts';
+import { concatBuffersYielding } from '../../core/runtime/concat-buffers.ts';
+import { yieldIfTimeSliceOver } from '../../core/runtime/time-slices.ts';
+import type { Caller } from './caller.ts';
 
 /** The parser throws the error, because it may refuse this document alone and not the whole request. */
 export type CanonicalJsonBodyOrError = Uint8Array | TercetError;
@@ -22,20 +19,18 @@ export type CanonicalJsonBodyOrError = Uint8Array | TercetError;
  * @param mayExceedRequest the request had only a delta or a part of it, and so may be much shorter
  */
 export function canonicalizeLargeDocument(
-  exchange: HttpExchange,
+  caller: Caller,
   value: unknown,
   mayExceedRequest = false,
 ): Promise<CanonicalJsonBodyOrError> | undefined {
-  const { headers } = exchange.request;
-  const isShort =
-    Number(headers['content-length'] ?? requestBytesMin) < requestBytesMin && !headers['content-encoding'];
-  if ((isShort && !mayExceedRequest) || !isJsonObject(value) || !isLargeJsonValue(value)) return undefined;
-  return canonicalizeInSlices(exchange, value);
+  if ((caller.hasShortArguments && !mayExceedRequest) || !isJsonObject(value) || !isLargeJsonValue(value))
+    return undefined;
+  return canonicalizeInSlices(caller, value);
 }
 
 /** Stops at the limit of a document's size, because the parser refuses such a body by its length alone. */
 async function canonicalizeInSlices(
-  { contentLimits, services, tenant }: HttpExchange,
+  { contentLimits, services, tenant }: Caller,
   document: JsonObject,
 ): Promise<CanonicalJsonBodyOrError> {
   const { jsonDepthMax } = services.http.limits;

@@ -1,16 +1,15 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { parseDocument } from '../../../core/document/document.ts';
-import type { HttpExchange } from '../exchange/exchange.ts';
+import { parseDocument } from '../../core/document/document.ts';
+import type { Caller } from './caller.ts';
 import { canonicalizeLargeDocument } from './large-documents.ts';
 
 const depthMax = 20;
-const exchange = {
-  request: { headers: {} },
+const caller = {
   contentLimits: {},
   services: { http: { limits: { jsonDepthMax: depthMax } } },
 };
-const bodyOf = (document: object) => canonicalizeLargeDocument(exchange as unknown as HttpExchange, document);
+const bodyOf = (document: object) => canonicalizeLargeDocument(caller as unknown as Caller, document);
 const parsed = (document: object) =>
   parseDocument(document, { depthMax, documentIdBytesMax: 100, attachmentNameBytesMax: 100 });
 

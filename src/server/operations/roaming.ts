@@ -3,12 +3,12 @@
  * whose requests reach different nodes, as behind a load balancer.
  */
 
-import type { Database } from '../../../storage/database/database.ts';
-import type { HttpExchange } from '../exchange/exchange.ts';
+import type { Database } from '../../storage/database/database.ts';
+import type { Caller } from './caller.ts';
 
 /** Undefined: no revision is missing, or this node has no peers. */
 export function fetchMissingRevisions(
-  { principal, services: { roamingClients } }: HttpExchange,
+  { principal, services: { roamingClients } }: Caller,
   database: Database,
   named: ReadonlyMap<string, readonly string[]>,
 ): Promise<void> | undefined {

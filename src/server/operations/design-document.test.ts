@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { noDesignFunctions } from '../../../../test/support/no-functions.ts';
-import { parseDocument } from '../../../core/document/document.ts';
-import type { NodeServices } from '../../../replication/services/node-services.ts';
+import { noDesignFunctions } from '../../../test/support/no-functions.ts';
+import { parseDocument } from '../../core/document/document.ts';
+import type { NodeServices } from '../../replication/services/node-services.ts';
 import { validateDesignDocument } from './design-document.ts';
 
 async function write(body: object, id = '_design/d'): Promise<void> {

@@ -1,15 +1,15 @@
 /**
- * Validates the fields and functions of a design document before an HTTP handler writes it for a client. Replicated
+ * Validates the fields and functions of a design document before a client writes it. Replicated
  * design documents are taken as they are, since another database holds them already.
  */
 
-import type { JsonObject } from '../../../core/document/json/json-values.ts';
-import { failure } from '../../../core/errors/errors.ts';
-import { findBuiltInReducer } from '../../../core/query/built-in-reduces.ts';
-import { TimeLimitedSelector } from '../../../core/selectors/time-limited-selector.ts';
-import type { HttpExchange } from '../exchange/exchange.ts';
-import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
-import type { IncomingDocument } from './document-input.ts';
+import type { JsonObject } from '../../core/document/json/json-values.ts';
+import { failure } from '../../core/errors/errors.ts';
+import { findBuiltInReducer } from '../../core/query/built-in-reduces.ts';
+import { TimeLimitedSelector } from '../../core/selectors/time-limited-selector.ts';
+import type { Caller } from './caller.ts';
+import type { IncomingDocument } from './incoming-document.ts';
+import { ownJsonField, requireJsonObject } from './json-arguments.ts';
 
 type JsonType = 'array' | 'boolean' | 'object' | 'string';
 
@@ -32,7 +32,7 @@ const fieldTypes: readonly (readonly [path: string, allowed: readonly JsonType[]
  * @throws TercetError `invalid_design_doc`, `compilation_error`
  */
 export function validateDesignDocument(
-  { services, tenant }: Pick<HttpExchange, 'services' | 'tenant'>,
+  { services, tenant }: Pick<Caller, 'services' | 'tenant'>,
   { id, parsed }: IncomingDocument,
 ): Promise<void> | undefined {
   if (!id.startsWith('_design/') || parsed.deleted) return undefined;

@@ -1,5 +1,5 @@
 /**
- * Reads the HTTP header `Idempotency-Key` for the endpoints that write documents. A client whose response was lost may
+ * Derives the key of each edit from the idempotency key of its caller. A client whose response was lost may
  * send the request again, to any node, and it takes effect once.
  *
  * The key enters the ids of the revisions that the request makes (database/writing/edited-revision.ts), and generated ids of documents,
@@ -10,9 +10,9 @@
  * a request makes other revisions, and is checked like any write.
  */
 
-import { failure } from '../../../core/errors/errors.ts';
-import { sha256Digest128 } from '../../../core/runtime/digest.ts';
-import type { HttpExchange } from '../exchange/exchange.ts';
+import { failure } from '../../core/errors/errors.ts';
+import { sha256Digest128 } from '../../core/runtime/digest.ts';
+import type { Caller } from './caller.ts';
 
 const keyLengthMax = 255;
 
@@ -21,17 +21,17 @@ const keyLengthMax = 255;
  * @param editIndex the position of the edit, if the request has several
  * @throws TercetError `bad_request`
  */
-export function idempotencyKeyOf(exchange: HttpExchange, editIndex = 0): string | undefined {
-  const header = exchange.header('idempotency-key');
-  if (header === undefined) return undefined;
-  // The header's string should have quotes, but many clients leave them out.
-  const key = /^"(.*)"$/.exec(header)?.[1] ?? header;
+export function idempotencyKeyOf(caller: Caller, editIndex = 0): string | undefined {
+  const sent = caller.idempotencyKey;
+  if (sent === undefined) return undefined;
+  // The key should have quotes, but many clients leave them out.
+  const key = /^"(.*)"$/.exec(sent)?.[1] ?? sent;
   if (key === '' || key.length > keyLengthMax || !/^[\x20-\x7e]+$/.test(key))
     throw failure('bad_request', `Idempotency-Key must be 1 to ${keyLengthMax} printable ASCII characters.`);
-  return idempotencyKeyOfEdit(exchange, key, editIndex);
+  return idempotencyKeyOfEdit(caller, key, editIndex);
 }
 
-export function idempotencyKeyOfEdit(exchange: HttpExchange, key: string, editIndex: number): string {
-  const parts = JSON.stringify([exchange.principal.name ?? null, key, editIndex]);
+export function idempotencyKeyOfEdit(caller: Caller, key: string, editIndex: number): string {
+  const parts = JSON.stringify([caller.principal.name ?? null, key, editIndex]);
   return sha256Digest128(Buffer.from(parts));
 }

@@ -4,13 +4,13 @@
  * that a merge of these sides at another replica may bring.
  */
 
-import { compareRevisions, type RevisionId } from '../../../core/document/graph/revision.ts';
-import { derivedTombstoneIdOf } from '../../../core/document/graph/tree-projection.ts';
-import { failure } from '../../../core/errors/errors.ts';
-import { sha256Digest128 } from '../../../core/runtime/digest.ts';
-import type { Database } from '../../../storage/database/database.ts';
-import type { DocumentEdit, EditOutcome } from '../../../storage/database/model.ts';
-import type { HttpExchange } from '../exchange/exchange.ts';
+import { compareRevisions, type RevisionId } from '../../core/document/graph/revision.ts';
+import { derivedTombstoneIdOf } from '../../core/document/graph/tree-projection.ts';
+import { failure } from '../../core/errors/errors.ts';
+import { sha256Digest128 } from '../../core/runtime/digest.ts';
+import type { Database } from '../../storage/database/database.ts';
+import type { DocumentEdit, EditOutcome } from '../../storage/database/model.ts';
+import type { Caller } from './caller.ts';
 import { writeEditsIdempotently } from './idempotent-writes.ts';
 
 type Deletion = DocumentEdit & { readonly base: RevisionId };
@@ -23,7 +23,7 @@ export interface SidesDeletionResult {
 
 /** @param mode the parameter `sides` @throws TercetError `bad_request`, `conflict` */
 export async function deleteSides(
-  exchange: HttpExchange,
+  caller: Caller,
   database: Database,
   deletion: Deletion,
   mode: string,
@@ -38,7 +38,7 @@ export async function deleteSides(
     const isWinner = sides[0] === base;
     if (mode === 'all' && isComplete && !isWinner && sides.length > 1) throw failure('conflict');
     const edit = mode !== 'one' && isWinner && sides.length > 1 ? { ...deletion, sides } : deletion;
-    const [outcome] = await writeEditsIdempotently(exchange, database, [edit]);
+    const [outcome] = await writeEditsIdempotently(caller, database, [edit]);
     if (outcome?.kind !== 'failed' || outcome.error.code !== 'conflict') return { outcome, isComplete };
     await database.readable(id);
     const now = liveSidesOf(database, id);
