@@ -33,6 +33,7 @@ const layersByWing: Readonly<Record<Wing, Readonly<Record<string, readonly strin
     leaderless: ['document', 'replication'],
     overview: ['replication'],
     traces: [],
+    calls: [],
     runtime: ['document'],
     query: ['document'],
     'query/mango': ['document', 'query'],
@@ -132,7 +133,25 @@ const layersByWing: Readonly<Record<Wing, Readonly<Record<string, readonly strin
       'http/views',
     ],
     'http/server': ['http/memory', 'http/exchange'],
-    http: ['http/memory', 'http/exchange', 'http/request', 'http/mango', 'http/endpoints', 'http/server', 'sync'],
+    'http/socket': [
+      'operations',
+      'http/input',
+      'http/memory',
+      'http/exchange',
+      'http/request',
+      'http/documents',
+      'http/server',
+    ],
+    http: [
+      'http/socket',
+      'http/memory',
+      'http/exchange',
+      'http/request',
+      'http/mango',
+      'http/endpoints',
+      'http/server',
+      'sync',
+    ],
     indexes: ['functions'],
     'indexes/thread': ['functions', 'indexes'],
     'per-user': ['access'],
@@ -147,6 +166,7 @@ const layersByWing: Readonly<Record<Wing, Readonly<Record<string, readonly strin
   },
   sdk: {
     client: [],
+    node: ['client'],
     worker: ['client'],
     tanstack: ['client'],
     'device/core': [],
@@ -194,6 +214,7 @@ export const pureFolders: readonly string[] = [
   'core/overview',
   'replication/cluster/switching/core',
   'core/traces',
+  'core/calls',
   'server/bucket/core',
   'sdk/device/core',
 ];
@@ -203,7 +224,7 @@ export const browserFolders: readonly string[] = [
   ...everywhere,
   ...pureFolders,
   'tools/files',
-  ...Object.keys(mayImport).filter((folder) => folder.startsWith('sdk/')),
+  ...Object.keys(mayImport).filter((folder) => folder.startsWith('sdk/') && folder !== 'sdk/node'),
 ];
 
 /** The only homes of packages that hide behind a port. */

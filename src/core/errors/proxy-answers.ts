@@ -3,7 +3,10 @@
  * console and the replicator share the rule: Tercet and CouchDB refuse in JSON with a `reason`, and answer no call of their API with a page.
  */
 
-type AnswerHead = Pick<Response, 'headers' | 'status'>;
+interface AnswerHead {
+  readonly status: number;
+  readonly headers: Pick<Headers, 'get'>;
+}
 
 export interface RefusalBody {
   readonly error: string;

@@ -46,6 +46,7 @@ import {
 } from './requests/client-call-executor.ts';
 import { attachmentUrlPath, documentUrlPath } from './requests/url-paths.ts';
 import { awaitWithDeadline } from './requests/waiting.ts';
+import type { NodeResponse } from './requests/wire.ts';
 import type {
   Access,
   BulkOutcome,
@@ -119,7 +120,9 @@ export class DatabaseClient<Body extends object> {
     const path = `/${documentUrlPath(id)}`;
     const { calls, database, batcher, sideReads } = this.#target;
     const { left, login, response, row } =
-      this.#readsLinearizably && calls.mayBatch ? await batcher.read<Doc<Body>>(database, id, options) : {};
+      this.#readsLinearizably && calls.mayBatch(database, 'read')
+        ? await batcher.read<Doc<Body>>(database, id, options)
+        : {};
     if (row?.doc && isLinearizable(response!)) return sideReads.get(database)?.noteWhole(row.doc) ?? row.doc;
     const requested = { r: query.r, linearizable: query.consistency === 'linearizable' || undefined };
     const { if_strategy, ...call } = await this.#requireStrategy(requested, left ?? options);
@@ -495,7 +498,7 @@ export class DatabaseClient<Body extends object> {
 
   #json<Answer>(
     request: ClientLibraryRequest,
-    onAnswer?: (answer: Answer, response: Response) => void,
+    onAnswer?: (answer: Answer, response: NodeResponse) => void,
   ): Promise<Answer> {
     const { calls, database } = this.#target;
     return calls.json({ ...request, database }, onAnswer);
@@ -536,7 +539,7 @@ export class DatabaseClient<Body extends object> {
         : previousWrites.write(database, _id, (key) =>
             this.#write(alone, key ? { ...call, idempotencyKey: key } : call),
           );
-    if (!calls.mayBatch) return writeAlone({ ...request, body }, options);
+    if (!calls.mayBatch(database, 'write')) return writeAlone({ ...request, body }, options);
     // A multi-leader node fails the whole request while it cannot find the `_rev` of one row.
     const isRow = isPlain(document) && (_rev === undefined || calls.session.isSingleLeader(database));
     const batched = await batcher.write(database, _id, isRow ? body : undefined, options);
@@ -586,7 +589,7 @@ export class DatabaseClient<Body extends object> {
 }
 
 /** @throws QuorumError when fewer replicas have the write than were asked for */
-function requireQuorum(answer: unknown, { headers }: Response): void {
+function requireQuorum(answer: unknown, { headers }: NodeResponse): void {
   const [, needed, names = ''] = /asked=(\d+); ?(.*)/.exec(headers.get('tercet-quorum') ?? '') ?? [];
   if (needed === undefined) return;
   const reached = names.replaceAll(' stands in', '').split(',');
@@ -599,7 +602,7 @@ function isSameJson(one: string, other: string): boolean {
   return one.length === other.length && canonicalStoredJson(JSON.parse(one)) === canonicalStoredJson(JSON.parse(other));
 }
 
-function isLinearizable({ headers }: Response): boolean {
+function isLinearizable({ headers }: NodeResponse): boolean {
   return /^linearizable/.test(headers.get('tercet-consistency') ?? '');
 }
 

@@ -86,6 +86,7 @@ export function createHttpApp(services: NodeServices): HttpApp {
   });
   const shared: HttpServerState = {
     connections,
+    callConnections: new Set(),
     connectionLimiter,
     services,
     counters,
@@ -111,6 +112,7 @@ export function createHttpApp(services: NodeServices): HttpApp {
     leave: async (handOver) => {
       const handedOver = connections.leave(handOver, finishMsMax);
       for (const end of [...shared.feeds.values()]) end();
+      for (const connection of shared.callConnections) connection.drain();
       await handedOver;
       const left = await connections.finish(server.listener, finishMsMax);
       if (left > 0) services.warn?.({ connections: left }, 'cut off clients that were not done in time');
@@ -119,6 +121,7 @@ export function createHttpApp(services: NodeServices): HttpApp {
       bodyWatchdog.close();
       updates.close();
       shared.grants.close();
+      for (const connection of shared.callConnections) connection.drain();
       const closed = server.close();
       for (const feed of shared.feeds.keys()) feed.destroy();
       await closed;

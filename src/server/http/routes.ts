@@ -98,6 +98,7 @@ import {
   refuseMethod,
   type ServerLevelEndpoint,
 } from './request/router.ts';
+import { handleCallSocketUpgrade } from './socket/call-upgrade.ts';
 
 function methodsOf<Endpoint extends { readonly level: string; readonly handle: unknown }>(
   level: Endpoint['level'],
@@ -180,6 +181,7 @@ export const httpRoutes: HttpRouteTable = {
         ...server('nobody_asked', { POST: handleLogin, DELETE: handleLogout }),
       ]),
     ],
+    ['_calls', server('anyone', { GET: handleCallSocketUpgrade })],
     ['_news', server('anyone', { POST: handleMultiDatabaseChangeFeed })],
     ['_shared', server('anyone', { GET: handleListSharedDatabases, DELETE: handleLeaveSharedDatabases })],
     [

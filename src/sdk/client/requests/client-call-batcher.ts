@@ -14,7 +14,8 @@ import { RequestError } from '../client-errors.ts';
 import type { Call, Written } from '../types/client-types.ts';
 import type { ClientCallExecutor, ClientLibraryRequest } from './client-call-executor.ts';
 import { type AuthHeaderAcrossRetries, getBearerAuthorization } from './tokens.ts';
-import { awaitWithDeadline, isInWorkerd } from './waiting.ts';
+import { atEndOfTick, awaitWithDeadline } from './waiting.ts';
+import type { NodeResponse } from './wire.ts';
 
 /** Several requests of this size keep client and node at work at the same time. */
 const rowsMax = 32;
@@ -23,14 +24,6 @@ const rowLengthMax = 16_384;
 /** A shared request has the whole deadline. A call that has less than this part left after the wait for its token goes alone. */
 const timeLeftMin = 0.99;
 
-/**
- * In Node a tick lasts until the process has read all answers that have arrived. With a shorter one, loops that once got their
- * answers one by one would never share a request again. Pages lack `setImmediate`. The module keeps the original function, because
- * the fake timers of a test replace it. In workerd a tick must end before the request that began it.
- */
-const atEndOfTick =
-  (!isInWorkerd && (globalThis as { setImmediate?: typeof queueMicrotask }).setImmediate) || queueMicrotask;
-
 /** The share of one call in an answer. Without `row`, the call has to go alone. */
 interface BatchedResult<Row> {
   readonly row?: Row;
@@ -38,7 +31,7 @@ interface BatchedResult<Row> {
   readonly left?: Call | undefined;
   /** The token of the call, if the client has asked for it. A shared request may have renewed it. */
   readonly login?: AuthHeaderAcrossRetries | undefined;
-  readonly response?: Response | undefined;
+  readonly response?: NodeResponse | undefined;
   readonly mayHaveArrived?: boolean | undefined;
 }
 
@@ -146,7 +139,7 @@ export class ClientCallBatcher {
 
   async #send(request: ClientLibraryRequest): Batch['answer'] {
     const left = this.#calls.startDeadline(request);
-    let response!: Response;
+    let response!: NodeResponse;
     try {
       const answer = await this.#calls.json<unknown[] & { rows?: unknown[] }>(request, (_, whole) => {
         response = whole;

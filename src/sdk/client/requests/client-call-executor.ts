@@ -10,19 +10,24 @@ import {
 } from '../client-errors.ts';
 import { randomHex } from '../ids/random-ids.ts';
 import type { Call, ClientOptions } from '../types/client-types.ts';
+import type { CallTransport } from './call-transport.ts';
 import { ReadYourWritesSession } from './client-session.ts';
 import {
+  type FailoverAttempt,
   type FailoverNodesAndSender,
   type FailoverRequest,
   type FullResponseReader,
+  moveFailedNodeToEndOfList,
   type ResponseStreamReader,
   readFullResponse,
+  requestTextWithFailover,
   requestWithFailover,
 } from './failover.ts';
-import type { HttpRequestContent, HttpRequestOptions, JsonHttpClient } from './json-http-client.ts';
+import type { HttpRequestContent, HttpRequestOptions, JsonHttpClient, PreparedRequest } from './json-http-client.ts';
 import { readResponseText } from './response-lines.ts';
 import { clientDatabaseUrlPath } from './url-paths.ts';
 import type { CallOptionsWithDeadline } from './waiting.ts';
+import type { NodeResponse } from './wire.ts';
 import { errorFromResponse, isInBrowser } from './wire.ts';
 
 export interface ClientLibraryRequest extends Call, FailoverRequest, Pick<HttpRequestOptions, 'headers' | 'login'> {
@@ -58,9 +63,13 @@ const deadlineMsDefault = 30_000;
 const bytesPerMs = 16;
 /** A client that never had an answer probably has a wrong address, so it gives up early. */
 const firstRoundsMax = 3;
-const isInBunOrDeno = 'Bun' in globalThis || 'Deno' in globalThis;
+export const isInBunOrDeno = 'Bun' in globalThis || 'Deno' in globalThis;
 
-/** The executor of each `TercetClient`, for `tercet/worker`. A public field would show the password wherever a client is printed. */
+type Sender<Answer> = (address: JsonHttpClient, prepared: PreparedRequest, attempt: FailoverAttempt) => Promise<Answer>;
+
+const byHttp: Sender<Response> = (address, prepared, { signal }) => address.fetch(prepared, signal);
+
+/** The executor of each `TercetClient`, for `tercet/worker` and the entry for Node. A public field would show the password wherever a client is printed. */
 export const executorOfClient = new WeakMap<object, ClientCallExecutor>();
 
 export class ClientCallExecutor {
@@ -68,6 +77,7 @@ export class ClientCallExecutor {
   readonly options: ClientOptions;
   /** Gets the result of the option `token` for each request that a node has answered. */
   onToken: ((authorization: string | undefined) => void) | undefined;
+  transport: CallTransport | undefined;
   readonly #addresses: JsonHttpClient[];
   #hadResponse = false;
   #knowsKeys: boolean | undefined;
@@ -107,17 +117,22 @@ export class ClientCallExecutor {
    * Whether calls of one tick may share a request. Other servers give such requests another meaning. An app's `fetch` may add the
    * login of each caller, unless the client has one itself.
    */
-  get mayBatch(): boolean {
+  mayBatch(database: string, operation: 'read' | 'write'): boolean {
     const { credentials, fetch, together, token } = this.options;
-    return this.#knowsKeys === true && (together ?? Boolean(!fetch || token || credentials));
+    const isAllowed = this.#knowsKeys === true && (together ?? Boolean(!fetch || token || credentials));
+    return isAllowed && !this.transport?.reserve(this.#addresses, database, operation);
   }
 
-  json<Answer>(
+  async json<Answer>(
     request: ClientLibraryRequest,
-    onAnswer?: (answer: Answer, response: Response) => void,
+    onAnswer?: (answer: Answer, response: NodeResponse) => void,
   ): Promise<Answer> {
-    return this.readFull(request, async (chunks, response) => {
-      const answer = this.parse<Answer>(await readResponseText(chunks));
+    const { transport } = this;
+    const send: Sender<NodeResponse> = transport
+      ? (address, prepared, attempt) => transport.send(address, request, prepared, attempt)
+      : byHttp;
+    return await requestTextWithFailover(request, await this.#routeOf(request, send), (text, response) => {
+      const answer = this.parse<Answer>(text);
       onAnswer?.(answer, response);
       return answer;
     });
@@ -134,6 +149,13 @@ export class ClientCallExecutor {
 
   /** The items of an answer as they arrive. After a fault `read` gets the answer to a new request. */
   async *stream<Item>(request: ClientLibraryRequest, read: ResponseStreamReader<Item>): AsyncGenerator<Item> {
+    yield* requestWithFailover(request, await this.#routeOf(request, byHttp), read);
+  }
+
+  async #routeOf<Answer extends NodeResponse>(
+    request: ClientLibraryRequest,
+    send: Sender<Answer>,
+  ): Promise<FailoverNodesAndSender<JsonHttpClient, Answer>> {
     // All attempts go with one token. A node recognises a repeated write only from the same person.
     const { body, database, isLong, login = {}, upload, write } = request;
     const path = (database === undefined ? '' : clientDatabaseUrlPath(database)) + (request.path ?? '');
@@ -148,12 +170,17 @@ export class ClientCallExecutor {
     if (write === 'keyed') Object.assign(headers, await this.#keyHeader(request, left()));
     // A silent address gets a part of the time, so that the next one can be asked too.
     let attemptTimeoutMs = write === 'once' ? Infinity : this.deadlineMs(request) / 4 + uploadMs;
-    const route: FailoverNodesAndSender<JsonHttpClient> = {
-      nodes: this.#addresses,
-      send: (address, signal) => this.#send(address, path, request, { headers, content, login, signal }),
+    const addresses = this.#addresses;
+    const preferred = this.transport?.preferredAddress(addresses, request);
+    return {
+      nodes: preferred ? [preferred, ...addresses.filter((address) => address !== preferred)] : addresses,
+      send: (address, attempt) =>
+        this.#send((prepared) => send(address, prepared, attempt), address, path, request, { headers, content, login }),
       timeoutMs: (isAnswering) =>
         Math.min(attemptTimeoutMs, isLong && isAnswering ? this.deadlineMs(request) : left().deadlineMs),
-      onFault: (error) => {
+      onFault: (error, address) => {
+        moveFailedNodeToEndOfList(addresses, address);
+        this.transport?.onFault(request);
         if (error instanceof NoAnswerError) attemptTimeoutMs *= 2;
         this.options.onFault?.(error);
       },
@@ -163,7 +190,6 @@ export class ClientCallExecutor {
       },
       retryBudget: (failure, rounds) => this.#retryBudget(request, failure, rounds, left),
     };
-    yield* requestWithFailover(request, route, read);
   }
 
   async #retryBudget(
@@ -190,25 +216,29 @@ export class ClientCallExecutor {
   }
 
   /** One request, within the session. */
-  async #send(
+  async #send<Answer extends NodeResponse>(
+    send: (prepared: PreparedRequest) => Promise<Answer>,
     address: JsonHttpClient,
     path: string,
     request: ClientLibraryRequest,
     options: HttpRequestOptions,
-  ): Promise<Response> {
+  ): Promise<Answer> {
     const { body, database = '', mayBeOld, mayHaveArrived, method = body ? 'POST' : 'GET', write } = request;
     const query = write === 'keyed' && mayHaveArrived ? { ...request.query, retry: true } : request.query;
     const after = mayBeOld ? undefined : this.session.positionOf(database);
     const headers = { ...options.headers, ...(after && { 'tercet-after': after }) };
     const content = request.upload?.content ?? options.content;
-    const response = await address.respond(method, path, { ...options, content, query, headers });
+    const response = await address.respondBy(send, method, path, { content, query, headers, login: options.login });
     this.#hadResponse ||= !(response.ok && isHtmlPage(response));
     if (request.headers?.authorization === undefined) this.onToken?.(options.login?.authorization);
     // A session may come from a cookie, which can hold anything.
-    const refusal = after && response.status === 400 ? await errorFromResponse(response.clone()) : undefined;
+    const refusal =
+      after && response.status === 400
+        ? await errorFromResponse('wholeText' in response ? response : response.clone())
+        : undefined;
     if (refusal?.subcode === 'session_unreadable') {
       this.session.forget(database);
-      return this.#send(address, path, request, options);
+      return this.#send(send, address, path, request, options);
     }
     const position = response.headers.get('tercet-position');
     if (position) {

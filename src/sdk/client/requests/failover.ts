@@ -1,6 +1,6 @@
 /**
  * Retries and failover for the HTTP requests of the client library and the browser device. `decideRetry` decides what
- * follows a failure, and `requestWithFailover` does it. The client pauses and tries again until its deadline. The
+ * follows a failure, and `Failover` does it. The client pauses and tries again until its deadline. The
  * device asks each node once, because its sync has pauses of its own.
  *
  * 1. A write that may have arrived is sent again only if a repeat counts once.
@@ -17,7 +17,9 @@ import {
   RequestError,
 } from '../client-errors.ts';
 import type { Call } from '../types/client-types.ts';
+import { readResponseText } from './response-lines.ts';
 import { abortableSleep, awaitWithDeadline, jitteredBackoffMs } from './waiting.ts';
+import type { NodeResponse } from './wire.ts';
 import { errorFromResponse } from './wire.ts';
 
 export interface FailoverRequest extends Pick<Call, 'signal'> {
@@ -59,10 +61,29 @@ export function decideRetry(failure: unknown, retryState: RetryState): 'next_nod
   return hasTime ? 'retry' : 'give_up';
 }
 
-export interface FailoverNodesAndSender<Node> {
+/** One attempt at one node. Its signal is made on first use, because that costs a good part of a call over a WebSocket. */
+export class FailoverAttempt {
+  isAborted = false;
+  onAbort: (() => void) | undefined;
+  #controller: AbortController | undefined;
+
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.isAborted) this.#controller.abort();
+    return this.#controller.signal;
+  }
+
+  abort(): void {
+    this.isAborted = true;
+    this.#controller?.abort();
+    this.onAbort?.();
+  }
+}
+
+export interface FailoverNodesAndSender<Node, Answer extends NodeResponse = Response> {
   /** The first one is asked. A node that fails moves to the end. */
   readonly nodes: Node[];
-  send(node: Node, signal: AbortSignal): Promise<Response>;
+  send(node: Node, attempt: FailoverAttempt): Promise<Answer>;
   /** The longest wait for the next sign of life. At 0 no request is sent. */
   timeoutMs(isAnswering: boolean): number;
   onFault(error: unknown, node: Node): void;
@@ -81,50 +102,119 @@ export async function* requestWithFailover<Node, Item>(
   route: FailoverNodesAndSender<Node>,
   read: ResponseStreamReader<Item>,
 ): AsyncGenerator<Item> {
-  const { signal } = request;
-  const { nodes } = route;
-  let failure: unknown;
-  for (let failures = 0; !signal?.aborted && route.timeoutMs(false) > 0; ) {
-    const node = nodes[0]!;
-    const attempt = new AbortController();
-    let isBroken = false;
-    let response: Response | undefined;
-    const withTimeout = <Result>(step: Promise<Result>) =>
-      awaitWithDeadline(step, { signal, deadlineMs: route.timeoutMs(response !== undefined) }).catch((error) => {
-        isBroken = true;
-        throw error;
-      });
+  for (const failover = new Failover(request, route); ; ) {
+    failover.beginAttempt();
     try {
-      response = await withTimeout(route.send(node, attempt.signal));
-      if (!response.ok && !request.readsRefusals) throw await withTimeout(errorFromResponse(response));
-      for await (const item of read(chunksOf(response, withTimeout), response)) {
+      const response = await failover.send();
+      for await (const item of read(chunksOf(response, failover), response)) {
         yield item;
-        route.onProgress?.();
-        failures = 0;
+        failover.noteProgress();
       }
       return;
     } catch (error) {
-      attempt.abort();
-      signal?.throwIfAborted();
-      const culprit = culpritOf(error, isBroken);
-      if (culprit === 'reader') throw error;
-      request.mayHaveArrived ||= request.write !== undefined && !isDefinitelyNotWritten(error);
-      failure = failureToReport({ earlier: failure, latest: error }, response);
-      if (culprit === 'node') {
-        moveFailedNodeToEndOfList(nodes, node);
-        route.onFault(error, node);
-      }
+      await failover.recover(error);
     }
-    const rounds = ++failures / nodes.length;
-    const pause = pauseAfter(response, rounds);
-    const retryBudget = await route.retryBudget?.(failure, rounds);
-    const hasBegun = response?.ok === true;
-    const decision = decideRetry(failure, { ...request, ...retryBudget, ...pause, hasBegun, rounds });
-    if (decision === 'give_up') break;
-    if (decision === 'retry') await abortableSleep(pause.pauseMs, signal);
   }
-  signal?.throwIfAborted();
-  throw errorForCaller(failure, request);
+}
+
+/** As {@link requestWithFailover} for an answer that is one text. The frequent calls take this way, which needs no generators. */
+export async function requestTextWithFailover<Node, Result>(
+  request: FailoverRequest,
+  route: FailoverNodesAndSender<Node, NodeResponse>,
+  read: (text: string, response: NodeResponse) => Result,
+): Promise<Result> {
+  for (const failover = new Failover(request, route); ; ) {
+    failover.beginAttempt();
+    try {
+      const response = await failover.send();
+      return read(
+        'wholeText' in response ? response.wholeText : await readResponseText(chunksOf(response, failover)),
+        response,
+      );
+    } catch (error) {
+      await failover.recover(error);
+    }
+  }
+}
+
+/** The attempts of one request. */
+class Failover<Node, Answer extends NodeResponse> {
+  readonly #request: FailoverRequest;
+  readonly #route: FailoverNodesAndSender<Node, Answer>;
+  #current!: {
+    readonly node: Node;
+    readonly attempt: FailoverAttempt;
+    isBroken: boolean;
+    response: Answer | undefined;
+  };
+  #failure: unknown;
+  #failures = 0;
+
+  constructor(request: FailoverRequest, route: FailoverNodesAndSender<Node, Answer>) {
+    this.#request = request;
+    this.#route = route;
+  }
+
+  /** @throws the error for the caller, if no time is left */
+  beginAttempt(): void {
+    if (this.#request.signal?.aborted || !(this.#route.timeoutMs(false) > 0)) this.#giveUp();
+    this.#current = {
+      node: this.#route.nodes[0]!,
+      attempt: new FailoverAttempt(),
+      isBroken: false,
+      response: undefined,
+    };
+  }
+
+  async send(): Promise<Answer> {
+    const current = this.#current;
+    const response = await this.withTimeout(this.#route.send(current.node, current.attempt));
+    current.response = response;
+    if (!response.ok && !this.#request.readsRefusals) throw await this.withTimeout(errorFromResponse(response));
+    return response;
+  }
+
+  withTimeout<Result>(step: Promise<Result>): Promise<Result> {
+    const current = this.#current;
+    const deadlineMs = this.#route.timeoutMs(current.response !== undefined);
+    return awaitWithDeadline(step, { signal: this.#request.signal, deadlineMs }).catch((error) => {
+      current.isBroken = true;
+      throw error;
+    });
+  }
+
+  noteProgress(): void {
+    this.#route.onProgress?.();
+    this.#failures = 0;
+  }
+
+  /** Resolves when the next attempt may begin. @throws the error for the caller */
+  async recover(error: unknown): Promise<void> {
+    const [request, route] = [this.#request, this.#route];
+    const { attempt, isBroken, node, response } = this.#current;
+    attempt.abort();
+    request.signal?.throwIfAborted();
+    const culprit = culpritOf(error, isBroken);
+    if (culprit === 'reader') throw error;
+    request.mayHaveArrived ||= request.write !== undefined && !isDefinitelyNotWritten(error);
+    this.#failure = failureToReport({ earlier: this.#failure, latest: error }, response);
+    if (culprit === 'node') {
+      moveFailedNodeToEndOfList(route.nodes, node);
+      route.onFault(error, node);
+    }
+    const rounds = ++this.#failures / route.nodes.length;
+    const pause = pauseAfter(response, rounds);
+    const retryBudget = await route.retryBudget?.(this.#failure, rounds);
+    const hasBegun = response?.ok === true;
+    const decision = decideRetry(this.#failure, { ...request, ...retryBudget, ...pause, hasBegun, rounds });
+    if (decision === 'give_up') this.#giveUp();
+    if (decision === 'retry') await abortableSleep(pause.pauseMs, request.signal);
+  }
+
+  #giveUp(): never {
+    this.#request.signal?.throwIfAborted();
+    throw errorForCaller(this.#failure, this.#request);
+  }
 }
 
 /**
@@ -143,7 +233,7 @@ function culpritOf(error: unknown, isBroken: boolean): 'reader' | 'request' | 'n
 
 function failureToReport(
   { earlier, latest }: { readonly earlier: unknown; readonly latest: unknown },
-  response: Response | undefined,
+  response: NodeResponse | undefined,
 ): unknown {
   // Silence does not replace an earlier failure, which says more.
   if (latest instanceof NoAnswerError) return earlier;
@@ -153,7 +243,7 @@ function failureToReport(
   return latest;
 }
 
-function pauseAfter(response: Response | undefined, rounds: number): Pick<RetryState, 'pauseMs' | 'retryAfterMs'> {
+function pauseAfter(response: NodeResponse | undefined, rounds: number): Pick<RetryState, 'pauseMs' | 'retryAfterMs'> {
   const retryAfterMs = Number(response?.headers.get('retry-after')) * 1_000 || 0;
   return { retryAfterMs, pauseMs: retryAfterMs || jitteredBackoffMs(rounds - 1) };
 }
@@ -185,13 +275,13 @@ export async function readFullResponse<Result>(
 
 async function* chunksOf(
   { body }: Response,
-  withTimeout: <Result>(step: Promise<Result>) => Promise<Result>,
+  failover: Pick<Failover<unknown, Response>, 'withTimeout'>,
 ): AsyncIterable<Uint8Array> {
   if (body === null) return;
   const reader = body.getReader();
   try {
     for (;;) {
-      const { done, value } = await withTimeout(reader.read());
+      const { done, value } = await failover.withTimeout(reader.read());
       if (done) return;
       yield value;
     }

@@ -3,6 +3,7 @@
 import { stringifyLosslessJson } from '../../../core/document/json/lossless-json.ts';
 import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
 import { type AuthHeaderAcrossRetries, sendWithBearerToken, type TokenSource } from './tokens.ts';
+import type { NodeResponse } from './wire.ts';
 import { basicAuthorization, errorFromResponse, isInBrowser, normalizeBaseUrl } from './wire.ts';
 
 export type HttpRequestContent = string | Blob | ReadableStream<Uint8Array> | undefined;
@@ -28,12 +29,22 @@ interface HttpClientSettings {
   readonly fetch?: typeof fetch;
 }
 
+/** A request with its login, ready for a transport. */
+export interface PreparedRequest {
+  readonly method: string;
+  /** Path and query. */
+  readonly url: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: HttpRequestContent;
+  readonly omitsCookies: boolean;
+}
+
 export class JsonHttpClient {
-  readonly #base: string;
+  readonly baseUrl: string;
   readonly #settings: HttpClientSettings;
 
   constructor(url: string, settings: HttpClientSettings) {
-    this.#base = normalizeBaseUrl(url);
+    this.baseUrl = normalizeBaseUrl(url);
     this.#settings = settings;
   }
 
@@ -60,37 +71,59 @@ export class JsonHttpClient {
 
   /** The answer, whatever its status. */
   respond(method: string, path: string, options: HttpRequestOptions): Promise<Response> {
+    return this.respondBy((prepared) => this.fetch(prepared, options.signal), method, path, options);
+  }
+
+  /** As {@link respond}, over any transport. */
+  respondBy<Answer extends NodeResponse>(
+    send: (prepared: PreparedRequest) => Promise<Answer>,
+    method: string,
+    path: string,
+    options: HttpRequestOptions,
+  ): Promise<Answer> {
     const { token } = this.#settings;
-    if (token === undefined || options.headers?.authorization !== undefined)
-      return this.#request(method, path, options);
-    const sendWith = (authorization: string | undefined) =>
-      this.#request(method, path, {
-        ...options,
-        headers: { ...options.headers, ...(authorization && { authorization }) },
-      });
+    const sendWith = (bearer?: string) => send(this.#prepare(method, path, options, bearer));
+    if (token === undefined || options.headers?.authorization !== undefined) return sendWith();
     return sendWithBearerToken(token, sendWith, options.login);
   }
 
-  #request(method: string, path: string, options: HttpRequestOptions): Promise<Response> {
-    const { body, headers: own, query, signal } = options;
-    const content = typeof options.content === 'function' ? options.content() : options.content;
-    const url = `${this.#base}${path}${query === undefined ? '' : queryText(query)}`;
-    const type = body === undefined ? undefined : { 'content-type': 'application/json' };
+  fetch(
+    { body, headers, method, omitsCookies, url }: PreparedRequest,
+    signal: AbortSignal | undefined,
+  ): Promise<Response> {
     // Browsers refuse a `fetch` that is called as a method of another object.
-    const { credentials, fetch: send = fetch, headers, token } = this.#settings;
-    const signed = credentials && { authorization: basicAuthorization(credentials.name, credentials.password) };
-    return send(url, {
+    const { fetch: send = fetch } = this.#settings;
+    return send(this.baseUrl + url, {
       method,
-      headers: { accept: 'application/json', ...signed, ...headers, ...type, ...own },
-      // A node would let a cookie go before the request's own name and password, and take it in place of a missing token.
-      ...((token !== undefined || own?.authorization !== undefined) && { credentials: 'omit' }),
-      ...(body !== undefined && { body: this.stringify(body) }),
+      headers,
+      ...(omitsCookies && { credentials: 'omit' }),
       // The answer may begin while a stream is still being sent. Browsers require `duplex` for that.
-      ...(content !== undefined && { body: content, duplex: 'half' }),
+      ...(body !== undefined && { body, duplex: 'half' }),
       ...(signal !== undefined && { signal }),
       // A browser's cache makes equal requests wait for each other.
       ...(isInBrowser && { cache: 'no-store' }),
     });
+  }
+
+  #prepare(
+    method: string,
+    path: string,
+    { body, content, headers: own, query }: HttpRequestOptions,
+    bearer: string | undefined,
+  ): PreparedRequest {
+    const { credentials, headers: common, token } = this.#settings;
+    const headers: Record<string, string> = { accept: 'application/json' };
+    if (credentials) headers.authorization = basicAuthorization(credentials.name, credentials.password);
+    Object.assign(headers, common, body && { 'content-type': 'application/json' }, own);
+    if (bearer) headers.authorization = bearer;
+    return {
+      method,
+      url: query === undefined ? path : path + queryText(query),
+      headers,
+      body: (typeof content === 'function' ? content() : content) ?? (body === undefined ? body : this.stringify(body)),
+      // A node would let a cookie go before the request's own name and password, and take it in place of a missing token.
+      omitsCookies: token !== undefined || own?.authorization !== undefined,
+    };
   }
 }
 

@@ -28,11 +28,11 @@ const renewals = new WeakMap<TokenSource, Map<unknown, Promise<string | undefine
  * Calls `send` with the value for `Authorization`, or with nothing while nobody is signed in. After a 401 it asks for a fresh
  * token, and sends once more. @throws RequestError 503 `no_token` when the source throws or stays silent
  */
-export async function sendWithBearerToken(
+export async function sendWithBearerToken<Answer extends Pick<Response, 'status'>>(
   source: TokenSource,
-  send: (authorization: string | undefined) => Promise<Response>,
+  send: (authorization: string | undefined) => Promise<Answer>,
   login: AuthHeaderAcrossRetries = {},
-): Promise<Response> {
+): Promise<Answer> {
   const first = login.authorization ?? (await getBearerAuthorization(source, false));
   login.authorization = first;
   const response = await send(first);

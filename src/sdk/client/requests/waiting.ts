@@ -12,6 +12,14 @@ export const timerMsMax = 2 ** 31 - 1;
  */
 export const isInWorkerd = 'WebSocketPair' in globalThis;
 
+/**
+ * In Node a tick lasts until the process has read all answers that have arrived. With a shorter one, loops that once got their
+ * answers one by one would never share a request again. Pages lack `setImmediate`. The module keeps the original function, because
+ * the fake timers of a test replace it. In workerd a tick must end before the request that began it.
+ */
+export const atEndOfTick =
+  (!isInWorkerd && (globalThis as { setImmediate?: typeof queueMicrotask }).setImmediate) || queueMicrotask;
+
 const abortListeners = new WeakMap<AbortSignal, Set<() => void>>();
 
 /** Any number of calls may share a signal, and Node warns of more than ten listeners. The returned function stops listening. */
@@ -56,17 +64,28 @@ export function nextTask(): Promise<void> {
 }
 
 /** The promise's result, if it comes in time. @throws NoAnswerError, the signal's reason */
-export async function awaitWithDeadline<Result>(
+export function awaitWithDeadline<Result>(
   promise: Promise<Result>,
   { deadlineMs, signal }: CallOptionsWithDeadline,
 ): Promise<Result> {
-  let isComplete = false;
-  const completed = Promise.allSettled([promise]).then(() => {
-    isComplete = true;
+  return new Promise((resolve, reject) => {
+    const stop = () => {
+      clearTimeout(timer);
+      stopListening?.();
+    };
+    const fail = (error: unknown) => {
+      stop();
+      reject(signal?.aborted ? signal.reason : error);
+    };
+    const giveUp = () => fail(new NoAnswerError(undefined, 'did_not_happen'));
+    const timer = setTimeout(giveUp, Math.max(0, Math.min(deadlineMs, timerMsMax)));
+    const stopListening = signal && onAbort(signal, giveUp);
+    if (signal?.aborted) giveUp();
+    Promise.resolve(promise).then((result) => {
+      stop();
+      resolve(result);
+    }, fail);
   });
-  await abortableSleep(deadlineMs, signal, (wake) => completed.then(wake));
-  if (!isComplete) throw new NoAnswerError(undefined, 'did_not_happen');
-  return promise;
 }
 
 export type CallOptionsWithDeadline = Call & { readonly deadlineMs: number };

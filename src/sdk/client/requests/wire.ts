@@ -14,9 +14,18 @@ export function normalizeBaseUrl(url: string): string {
   return url.replace(/\/+$/, '');
 }
 
-export async function errorFromResponse(response: Response): Promise<RequestError> {
+/** An answer whose body has arrived with its head, as over a WebSocket. */
+interface WholeResponse extends Pick<Response, 'ok' | 'status'> {
+  readonly headers: Pick<Headers, 'get'>;
+  readonly wholeText: string;
+}
+
+export type NodeResponse = Response | WholeResponse;
+
+export async function errorFromResponse(response: NodeResponse): Promise<RequestError> {
   const { headers, status } = response;
-  const { error, isFromProxy, reason } = parseRefusalBody(response, await response.text());
+  const text = 'wholeText' in response ? response.wholeText : await response.text();
+  const { error, isFromProxy, reason } = parseRefusalBody(response, text);
   // CouchDB does not send `tercet-write`. A 4xx status shows that nothing was done; after any other error the outcome
   // is unknown.
   const refused = status >= 400 && status < 500;

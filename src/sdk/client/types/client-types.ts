@@ -38,6 +38,8 @@ export interface ClientOptions {
    * `credentials`, because that function may sign each caller in.
    */
   readonly together?: boolean;
+  /** Whether a client in Node may make its calls over a WebSocket, which is faster. Default true. With `fetch` it never does. */
+  readonly socket?: boolean;
   /** The deadline of calls that name none. Default 30,000, and a second more for each 16 KB that a call sends. */
   readonly deadlineMs?: number;
   /** The `session` of another client. This client then sees everything that the other one saw. */

@@ -201,7 +201,7 @@ export class DeviceHttpClient {
     let noToken: unknown;
     const route: FailoverNodesAndSender<string> = {
       nodes,
-      send: async (url, signal) => {
+      send: async (url, { signal }) => {
         // The provider would keep the device waiting once for each node.
         if (noToken) throw noToken;
         const response = await this.#fetch(url + target, init ?? { ...own, signal });

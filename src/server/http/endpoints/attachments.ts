@@ -27,7 +27,7 @@ import { gunzipAttachment, isBodyGzipped, streamRawBody } from '../exchange/requ
 import { sendErrorResponse, sendIfNotModified, sendJsonResponse, writeResponseHead } from '../exchange/respond.ts';
 import { StreamedResponse } from '../exchange/streamed-response.ts';
 import { parseRangeHeader } from '../input/byte-range.ts';
-import type { DocumentOrAttachmentPath } from '../request/router.ts';
+import type { DocumentOrAttachmentPath } from '../input/request-url.ts';
 import { documentLocationHeader } from './document-writing.ts';
 
 const contentTypeDefault = 'application/octet-stream';

@@ -29,7 +29,7 @@ import type { HttpExchange } from '../exchange/exchange.ts';
 import { sendBytesResponse, sendIfNotModified, sendJsonResponse } from '../exchange/respond.ts';
 import { StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';
 import { booleanQueryParameter, jsonQueryParameter, type QueryParameters } from '../input/query-parameters.ts';
-import type { DocumentOrAttachmentPath } from '../request/router.ts';
+import type { DocumentOrAttachmentPath } from '../input/request-url.ts';
 import { handleExplainConflict } from './conflicts.ts';
 import { handleGetLocalDocument } from './local-documents.ts';
 import { handleGetRevisionGraph } from './revision-history.ts';

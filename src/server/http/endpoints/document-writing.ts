@@ -32,8 +32,8 @@ import { withDocumentsFromRequestBody } from '../exchange/attachment-spooler.ts'
 import { decodeHeaderValue, type HttpExchange } from '../exchange/exchange.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import { booleanQueryParameter, decodeFormUrlEncoding, parseQueryString } from '../input/query-parameters.ts';
+import type { DocumentOrAttachmentPath } from '../input/request-url.ts';
 import { proxyPathPrefixOf } from '../request/browser-guard.ts';
-import type { DocumentOrAttachmentPath } from '../request/router.ts';
 import {
   authorizeAndWriteLocalDocument,
   handleDeleteLocalDocument,

@@ -22,8 +22,8 @@ import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonBody } from '../exchange/request-body.ts';
 import { sendBytesResponse, sendIfNotModified, sendJsonResponse } from '../exchange/respond.ts';
 import { booleanQueryParameter } from '../input/query-parameters.ts';
+import type { DocumentOrAttachmentPath } from '../input/request-url.ts';
 import { requireLocalDocumentAccess } from '../request/access-control.ts';
-import type { DocumentOrAttachmentPath } from '../request/router.ts';
 
 const noBody = new Uint8Array(0);
 const localRevisionPattern = /^0-\d{1,15}$/;

@@ -128,6 +128,9 @@ function nodeMetrics({ services, shared: { counters, feeds } }: HttpExchange): M
       batches,
     ),
     counter('http_requests_total', 'Requests by method.', methods),
+    counter('socket_calls_total', 'The requests that came as calls over a WebSocket.', [
+      { value: counters.socketCalls },
+    ]),
     counter('http_responses_total', 'Answers by status.', statuses),
     counter('limit_refusals_total', 'Requests and connections that a limit refused, by its name.', refusals),
     durations(counters),

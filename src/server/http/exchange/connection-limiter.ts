@@ -26,7 +26,7 @@ export interface ConnectionLimiterOptions {
 /** The latest request of a connection. */
 export interface ConnectionTenantAndKind {
   readonly tenant: Tenant;
-  readonly by: 'client' | 'editor' | 'peer';
+  readonly by: 'client' | 'editor' | 'peer' | 'open_calls' | 'idle_socket';
 }
 
 /** Lower ranks are closed first. */
@@ -122,9 +122,9 @@ export class FairConnectionLimiter {
 
   #rankOf(socket: ClientSocket): number {
     const by = this.#usages.get(socket)?.by;
-    if (by === 'peer') return ranks.kept;
+    if (by === 'peer' || by === 'open_calls') return ranks.kept;
     if (by === 'editor') return ranks.lasting;
-    if (socket.open === undefined) return ranks.idle;
+    if (by === 'idle_socket' || socket.open === undefined) return ranks.idle;
     const { request, response } = socket.open;
     if (this.#options.feeds.has(response)) return ranks.lasting;
     const mayWrite = request.method !== 'GET' && request.method !== 'HEAD';

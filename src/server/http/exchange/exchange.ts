@@ -1,6 +1,6 @@
 /**
  * One request of a client, its user, and the way back for its answer. Routing works on a `ClientExchange`, which is an HTTP request or a
- * call over a WebSocket (socket/socket-call.ts). The endpoints get an `HttpExchange`.
+ * call over a WebSocket (socket-call.ts). The endpoints get an `HttpExchange`.
  */
 
 import { isUtf8 } from 'node:buffer';
@@ -45,6 +45,8 @@ export interface HttpServerState {
   readonly compressors: CompressionLimiter;
   /** Live feeds, which have no end of their own, each with a function that ends it as if its time were over. */
   readonly feeds: Map<ServerResponse, () => void>;
+  /** The open WebSockets of `/_calls`. */
+  readonly callConnections: Set<{ drain(): void }>;
   readonly connections: ConnectionDrainer;
   readonly connectionLimiter: FairConnectionLimiter;
   /** Answers that are cut when the client closes its half of the connection. */
@@ -204,6 +206,8 @@ export abstract class ClientExchange implements Caller {
   abstract get hasBegunAnswer(): boolean;
   /** Calls back when the answer is complete or the client has gone, at once if that has happened. The result cancels the call. */
   abstract whenOver(then: () => void): () => void;
+  /** To be called before a write that has waited goes on. @throws TercetError if its login has ended meanwhile */
+  abstract mustHaveLogin(): void;
 
   /** Whose work this request is, where work is shared fairly: the user's, or without a name the address's. */
   get tenant(): Tenant {
@@ -328,6 +332,10 @@ export class HttpExchange extends ClientExchange {
 
   get hasBegunAnswer(): boolean {
     return this.response.headersSent;
+  }
+
+  mustHaveLogin(): void {
+    this.shared.bodyWatchdog.throwIfAborted(this.request);
   }
 
   whenOver(then: () => void): () => void {

@@ -1,5 +1,5 @@
 /**
- * Proxies a client's HTTP request to another node, and relays the response. Routing uses it to take a request to the
+ * Proxies a client's request or call to another node by HTTP, and relays the response. Routing uses it to take a request to the
  * leader, or to an owner of a leaderless database.
  *
  *     client ──► follower: who asks? ──► leader: the same request, with the follower's proof and the client's name
@@ -27,6 +27,7 @@
 
 import { type ClientRequest, Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
+import { callSocketProtocol } from '../../../core/calls/socket-protocol.ts';
 import type { PeerNode } from '../../../core/config/config.ts';
 import { failure, TercetError } from '../../../core/errors/errors.ts';
 import { relayedCachePolicy } from '../../../core/runtime/cache-control.ts';
@@ -40,13 +41,15 @@ import { strategySwitchedError } from '../../../storage/database/write-gate.ts';
 import { formatOnBehalfOfHeader, onBehalfOfHeader } from '../../access/on-behalf-of.ts';
 import { formatUrlPath } from '../input/request-url.ts';
 import {
+  type ClientExchange,
   clientDisconnectedError,
   forwardedByNodeHeader,
-  type HttpExchange,
+  HttpExchange,
   routedDatabaseReferenceHeader,
 } from './exchange.ts';
 import { hasRequestBody, hasStreamingBody } from './request-body.ts';
 import { leaderAddressHeader, writeResponseHead } from './respond.ts';
+import { callDeclinedError, SocketCall } from './socket-call.ts';
 
 /** How long a replaced leader may take to report the outcome of a request itself. */
 const graceMs = 1_000;
@@ -68,6 +71,7 @@ const notForwarded: ReadonlySet<string> = new Set([
   secondSignatureHeader,
   onBehalfOfHeader,
   forwardedByNodeHeader,
+  callSocketProtocol.offerHeader,
 ]);
 const notRelayed: ReadonlySet<string> = new Set([...hopByHopHeaders, 'cache-control', 'date', 'x-couch-request-id']);
 
@@ -91,7 +95,7 @@ export interface RequestForwarder {
    * @param timeout whether to give up when the other node stops leading, or when it has not begun to answer in time
    * @throws TercetError, clientDisconnectedError when the request cannot be tried again
    */
-  forward(exchange: HttpExchange, to: PeerNode, timeout: RequestForwardingTimeout): Promise<RequestForwardingResult>;
+  forward(exchange: ClientExchange, to: PeerNode, timeout: RequestForwardingTimeout): Promise<RequestForwardingResult>;
   close(): void;
 }
 
@@ -117,7 +121,7 @@ export function createRequestForwarder(
     watches.set(leadership, watch);
     return watch;
   };
-  const connectionTo = ({ services }: HttpExchange, { name, url }: PeerNode): Connection => {
+  const connectionTo = ({ services }: ClientExchange, { name, url }: PeerNode): Connection => {
     // The agent of a peer does the TLS itself, below its checksums.
     const agent = services.peerAgentOf?.(name);
     if (agent !== undefined) return { send: httpRequest, agent };
@@ -126,7 +130,7 @@ export function createRequestForwarder(
   };
   return {
     forward: (exchange, to, timeout) => {
-      exchange.endWithClient();
+      if (exchange instanceof HttpExchange) exchange.endWithClient();
       exchange.trace?.recordHop('sent', 'forward', to.name);
       const outgoing = open(exchange, to, connectionTo(exchange, to));
       const isBounded = typeof timeout === 'object' && 'answerMsMax' in timeout;
@@ -182,10 +186,10 @@ function abortAfterTimeout(clock: Clock, outgoing: ClientRequest, answerMsMax: n
   outgoing.once('response', cancel).once('close', cancel);
 }
 
-function open(exchange: HttpExchange, to: PeerNode, { send, ...connection }: Connection): ClientRequest {
+function open(exchange: ClientExchange, to: PeerNode, { send, ...connection }: Connection): ClientRequest {
   const { hostname, port } = new URL(to.url);
   const { method } = exchange;
-  const [, query] = /(\?.*)$/s.exec(exchange.request.url ?? '') ?? [];
+  const [, query] = /(\?.*)$/s.exec(exchange.url) ?? [];
   const target = `${formatUrlPath(exchange.segments)}${query ?? ''}`;
   return send({
     ...connection,
@@ -197,8 +201,8 @@ function open(exchange: HttpExchange, to: PeerNode, { send, ...connection }: Con
   });
 }
 
-function headersFor(exchange: HttpExchange, target: string): Record<string, string | string[]> {
-  const { headers } = exchange.request;
+function headersFor(exchange: ClientExchange, target: string): Record<string, string | string[]> {
+  const { headers } = exchange;
   const kept = Object.entries(headers).filter(
     (entry): entry is [string, string | string[]] => entry[1] !== undefined && !notForwarded.has(entry[0]),
   );
@@ -208,6 +212,7 @@ function headersFor(exchange: HttpExchange, target: string): Record<string, stri
   const { cluster, node } = exchange.services;
   return {
     ...Object.fromEntries(kept),
+    ...(exchange instanceof SocketCall && { 'content-type': 'application/json' }),
     ...lengthHeader(exchange),
     [onBehalfOfHeader]: onBehalfOf,
     [forwardedByNodeHeader]: node.name,
@@ -216,15 +221,15 @@ function headersFor(exchange: HttpExchange, target: string): Record<string, stri
   };
 }
 
-function lengthHeader({ bufferedBody, request }: HttpExchange): Record<string, string> {
+function lengthHeader({ bufferedBody, headers }: ClientExchange): Record<string, string> {
   if (bufferedBody !== undefined) return { 'content-length': String(bufferedBody.length) };
-  if (!hasRequestBody(request)) return { 'content-length': '0' };
-  const length = request.headers['content-length'];
+  if (!hasRequestBody({ headers })) return { 'content-length': '0' };
+  const length = headers['content-length'];
   return length === undefined ? { 'transfer-encoding': 'chunked' } : { 'content-length': length };
 }
 
 function relay(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   to: PeerNode,
   /** `awaitsContinue`: the body is held back until the other node asks for it. */
   { outgoing, awaitsContinue }: { readonly outgoing: ClientRequest; readonly awaitsContinue: boolean },
@@ -247,8 +252,12 @@ function relay(
         reject(strategySwitchedError());
         return;
       }
+      if (exchange instanceof SocketCall) {
+        resolve(relayToSocket(exchange, reply, () => connectionLostError(to, outgoing)));
+        return;
+      }
       try {
-        relayResponse(exchange, reply);
+        relayResponse(exchange as HttpExchange, reply);
         resolve({ kind: 'answered' });
       } catch (error) {
         reply.destroy();
@@ -256,7 +265,7 @@ function relay(
       }
     });
     outgoing.on('error', (cause) => {
-      if (cause === clientDisconnectedError || exchange.response.destroyed) reject(clientDisconnectedError);
+      if (cause === clientDisconnectedError || exchange.isClientGone) reject(clientDisconnectedError);
       else if (cause instanceof TercetError) reject(cause);
       else if (link.isConnected) reject(connectionLostError(to, outgoing));
       else resolve(notTaken(unreachableError(to)));
@@ -287,12 +296,12 @@ function watchConnecting(clock: Clock, outgoing: ClientRequest, link: { isConnec
   });
 }
 
-function sendBody(exchange: HttpExchange, outgoing: ClientRequest): void {
-  const { bufferedBody, request, expectsContinue, response, shared } = exchange;
-  if (!hasStreamingBody(exchange)) {
-    outgoing.end(bufferedBody);
+function sendBody(exchange: ClientExchange, outgoing: ClientRequest): void {
+  if (!(exchange instanceof HttpExchange) || !hasStreamingBody(exchange)) {
+    outgoing.end(exchange.bufferedBody);
     return;
   }
+  const { request, expectsContinue, response, shared } = exchange;
   try {
     shared.bodyWatchdog.throwIfAborted(request);
   } catch (cause) {
@@ -342,6 +351,21 @@ async function pipeResponse(exchange: HttpExchange, reply: IncomingMessage): Pro
     // The other node broke off, so this answer is cut too: otherwise it would look complete.
     response.destroy();
   }
+}
+
+async function relayToSocket(
+  call: SocketCall,
+  reply: IncomingMessage,
+  lostError: () => TercetError,
+): Promise<RequestForwardingResult> {
+  try {
+    for await (const chunk of reply) call.addToResult(chunk);
+  } catch (cause) {
+    throw cause === callDeclinedError ? cause : lostError();
+  }
+  const headers = reply.rawHeaders.filter((_, at, all) => /^(tercet-|retry-after$|etag$)/i.test(all[at - (at % 2)]!));
+  call.answer = { status: reply.statusCode ?? 502, headers };
+  return { kind: 'answered' };
 }
 
 function unreachableError(to: PeerNode): TercetError {

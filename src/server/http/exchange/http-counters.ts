@@ -2,6 +2,8 @@
 
 export interface HttpCounters {
   requests: number;
+  /** Those of the requests that came as calls over a WebSocket. */
+  socketCalls: number;
   readonly methods: Map<string, number>;
   readonly statuses: Map<number, number>;
   /** By the name of the limit that refused. */
@@ -27,6 +29,7 @@ export const httpLatencyBucketBounds: readonly number[] = [
 export function createHttpCounters(): HttpCounters {
   return {
     requests: 0,
+    socketCalls: 0,
     methods: new Map(),
     statuses: new Map(),
     refusals: new Map(),

@@ -20,6 +20,7 @@ import { requireJsonObject } from '../../operations/json-arguments.ts';
 import type { BodyMemoryReservation } from '../memory/body-memory.ts';
 import {
   type BodyUploadProgress,
+  type ClientExchange,
   clientDisconnectedError,
   type HttpExchange,
   type SlowBodyWatchdog,
@@ -61,7 +62,7 @@ function bodyLimitOf({ hasRight }: HttpExchange, bytesMax: number, tooLong = () 
   return hasRight || bytesMax <= unauthorizedBodyLimit.bytesMax ? { bytesMax, tooLong } : unauthorizedBodyLimit;
 }
 
-export function hasRequestBody(request: IncomingMessage): boolean {
+export function hasRequestBody(request: Pick<IncomingMessage, 'headers'>): boolean {
   return request.headers['transfer-encoding'] !== undefined || Number(request.headers['content-length'] ?? 0) > 0;
 }
 
@@ -72,8 +73,8 @@ export function hasLargeRequestBody(request: IncomingMessage, bytesMax = buffere
 }
 
 /** Whether the request has a body that is not in memory, so that only one reader can have it. */
-export function hasStreamingBody({ bufferedBody, request }: HttpExchange): boolean {
-  return bufferedBody === undefined && hasRequestBody(request);
+export function hasStreamingBody(exchange: ClientExchange): boolean {
+  return exchange.bufferedBody === undefined && hasRequestBody(exchange);
 }
 
 /** The whole body, decompressed. @throws TercetError `too_large`, `request_timeout`, `bad_content_type`, `bad_request` */

@@ -1,12 +1,13 @@
 /** Sends the HTTP responses of all endpoints: JSON, bytes and CouchDB-style errors, with common headers and gzip. */
 
 import { gzip } from 'node:zlib';
+import { callSocketProtocol } from '../../../core/calls/socket-protocol.ts';
 import { type FailedWriteOutcome, failure, TercetError } from '../../../core/errors/errors.ts';
 import { withCachePolicy } from '../../../core/runtime/cache-control.ts';
 import { contentDigestOf, wantedContentDigest } from '../../../core/runtime/content-digest.ts';
 import { corsResponseHeaders } from './cors.ts';
 import { matchesEntityTag } from './entity-tag.ts';
-import { clientDisconnectedError, type HttpExchange } from './exchange.ts';
+import { type ClientExchange, clientDisconnectedError, type HttpExchange } from './exchange.ts';
 import { countResponseStatus, incrementLimitRefusals, recordRequestLatency } from './http-counters.ts';
 import { hasRequestBody, lingerThenCloseSocket } from './request-body.ts';
 
@@ -32,20 +33,36 @@ export type FlatHeaderList = readonly string[];
 
 const noHeaders: FlatHeaderList = [];
 
-/** Starts an answer; every answer of the node passes here. */
-export function writeResponseHead(exchange: HttpExchange, status: number, headers: readonly string[]): void {
-  const { request, response } = exchange;
+/** Counts an answer, and adds what the routing has to say. Every answer of the node passes here. */
+export function completeAnswerHead(
+  exchange: ClientExchange,
+  status: number,
+  headers: FlatHeaderList,
+): { readonly status: number; readonly headers: FlatHeaderList } {
   const { consistencyHeaders, position } = exchange.handling;
   const finalStatus = consistencyHeaders?.status?.(status) ?? status;
   countResponseStatus(exchange.shared.counters, finalStatus);
   recordRequestLatency(exchange.shared.counters, (exchange.services.clock.monotonic() - exchange.startedAtMs) / 1_000);
-  const cors = corsResponseHeaders(exchange);
-  let all = withCachePolicy(headers);
-  if (cors !== undefined) all = [...all, ...cors];
-  if (exchange.renewedCookie !== undefined) all = [...all, 'Set-Cookie', exchange.renewedCookie];
+  let all = headers;
   if (consistencyHeaders !== undefined) all = [...all, ...consistencyHeaders.headers()];
   if (position !== undefined) all = [...all, 'Tercet-Position', position()];
   if (exchange.trace !== undefined) all = exchange.trace.recordResponse(finalStatus, all);
+  return { status: finalStatus, headers: all };
+}
+
+/** A client says whether it has signed its request. If something in between signs for it, its calls have to stay on HTTP. */
+function offersSocket({ headers }: HttpExchange): boolean {
+  const arrived = headers.authorization === undefined ? 'anonymous' : 'signed';
+  return headers[callSocketProtocol.offerHeader] === arrived && headers.cookie === undefined;
+}
+
+export function writeResponseHead(exchange: HttpExchange, status: number, headers: readonly string[]): void {
+  const { request, response } = exchange;
+  let { status: finalStatus, headers: all } = completeAnswerHead(exchange, status, withCachePolicy(headers));
+  const cors = corsResponseHeaders(exchange);
+  if (cors !== undefined) all = [...all, ...cors];
+  if (exchange.renewedCookie !== undefined) all = [...all, 'Set-Cookie', exchange.renewedCookie];
+  if (offersSocket(exchange)) all = [...all, callSocketProtocol.offerHeader, exchange.services.node.clusterUuid];
   const requestId = exchange.header('x-couch-request-id');
   if (requestId !== undefined && /^[\w-]{1,36}$/.test(requestId)) all = [...all, 'X-Couch-Request-ID', requestId];
   // A handler may leave a body unread. After the answer the node does not wait much longer for the rest.
@@ -135,7 +152,7 @@ export function respondToThrownError(exchange: HttpExchange, thrown: unknown): v
     request.socket.destroy();
     return;
   }
-  const error = asTercetError(exchange, thrown);
+  const error = toErrorForClient(exchange, thrown);
   if (response.headersSent || bodiless.has(response.statusCode)) {
     request.socket.destroy();
     return;
@@ -165,27 +182,35 @@ export function sendErrorResponse(
   headers: FlatHeaderList = noHeaders,
 ): void {
   const { request } = exchange;
-  const isWrite = exchange.method !== 'GET' && exchange.method !== 'HEAD';
   // A client that was not told to continue will not send its body, so the start of its next request could not be found.
   if (exchange.expectsContinue && hasRequestBody(request) && !request.complete) exchange.closesConnection = true;
+  const hint = error instanceof ErrorWithHint ? error.hint : undefined;
+  sendJsonResponse(exchange, error.status, { ...toErrorJson(error), hint }, [
+    ...headers,
+    ...refusalHeaders(exchange, error),
+  ]);
+}
+
+/** Also counts a refusal by a limit. */
+export function refusalHeaders(exchange: ClientExchange, error: TercetError): FlatHeaderList {
+  const isWrite = exchange.method !== 'GET' && exchange.method !== 'HEAD';
   if (error.limit !== undefined) incrementLimitRefusals(exchange.shared.counters, error.limit);
-  let all = isWrite ? [...headers, 'Tercet-Write', writeOutcome(exchange, error)] : headers;
+  let all = isWrite ? ['Tercet-Write', writeOutcome(exchange, error)] : noHeaders;
   if (error.subcode !== undefined) all = [...all, 'Tercet-Subcode', error.subcode];
   if (error.retryAfterSeconds !== undefined) all = [...all, 'Retry-After', String(error.retryAfterSeconds)];
   if (error.code === 'not_leader') all = [...all, leaderAddressHeader, leaderAddress(exchange)];
-  const hint = error instanceof ErrorWithHint ? error.hint : undefined;
-  sendJsonResponse(exchange, error.status, { ...toErrorJson(error), hint }, all);
+  return all;
 }
 
 /** The leader's address, for clients that want to ask it directly. Empty: this node does not know a leader. */
-function leaderAddress(exchange: HttpExchange): string {
+function leaderAddress(exchange: ClientExchange): string {
   const { cluster, databases, node, region } = exchange.services;
   const isOfRegion = databases.replication(exchange.segments[0] ?? '').region !== undefined;
   const leader = isOfRegion ? region?.regionStatus().leader : cluster?.status().leader;
   return node.peers.find((peer) => peer.name === leader)?.url ?? '';
 }
 
-function writeOutcome(exchange: HttpExchange, error: TercetError): FailedWriteOutcome {
+function writeOutcome(exchange: ClientExchange, error: TercetError): FailedWriteOutcome {
   // A defect may have happened after the write, so only errors from the table promise that the write did not happen.
   if (error.code === 'internal_server_error') return 'unknown';
   if (!exchange.isRetry) return error.writeOutcome;
@@ -199,14 +224,14 @@ export function toErrorJson(error: TercetError): { error: string; reason: string
 }
 
 /** Any other error is a defect of the program: it is logged here, and the client does not see its details. */
-function asTercetError(exchange: HttpExchange, thrown: unknown): TercetError {
+export function toErrorForClient(exchange: ClientExchange, thrown: unknown): TercetError {
   if (thrown instanceof TercetError) return thrown;
   reportDefect(exchange, thrown);
   return failure('internal_server_error');
 }
 
-function reportDefect({ method, request, services }: HttpExchange, thrown: unknown): void {
-  services.reportDefect?.(thrown, `${method} ${request.url ?? ''}`);
+function reportDefect({ method, services, url }: ClientExchange, thrown: unknown): void {
+  services.reportDefect?.(thrown, `${method} ${url}`);
 }
 
 export function clientAcceptsGzip(exchange: HttpExchange): boolean {

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
-import { parseDocumentPath } from '../request/router.ts';
-import { formatUrlPath, parseRequestUrl } from './request-url.ts';
+import { formatUrlPath, parseDocumentPath, parseRequestUrl } from './request-url.ts';
 
 test.each([
   ['/', [], ''],

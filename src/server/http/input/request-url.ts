@@ -54,3 +54,18 @@ function withoutOrigin(url: string): string {
   const rest = match[1] ?? '';
   return rest.startsWith('/') ? rest : `/${rest}`;
 }
+
+export interface DocumentOrAttachmentPath {
+  readonly id: string;
+  readonly attachment: string | undefined;
+}
+
+/** `_design/x` and `_local/x` are ids of two segments, unless the client encoded their slash. */
+export function parseDocumentPath(segments: readonly string[]): DocumentOrAttachmentPath {
+  const second = segments[1] as string;
+  const isReserved = second === '_design' || second === '_local';
+  const idSegments = isReserved ? 2 : 1;
+  const id = segments.slice(1, 1 + idSegments).join('/');
+  const rest = segments.slice(1 + idSegments);
+  return { id, attachment: rest.length === 0 ? undefined : rest.join('/') };
+}

@@ -154,10 +154,13 @@ export class ResponseMemoryLimiter {
     if (!response.writableEnded) response.once('drain', () => this.#release(response));
   }
 
-  /** Counts the memory of requests that a client sent ahead and that wait for an earlier answer. */
-  holdUnread(socket: ClientSocket, bytes: number): void {
+  /**
+   * Counts the memory of requests that a client sent ahead, or of the calls and answers of a WebSocket.
+   * @param sinceMs when a client that is behind last took an answer
+   */
+  holdUnread(socket: ClientSocket, bytes: number, sinceMs?: number): void {
     if (bytes === 0) this.#release(socket);
-    else this.#wait(socket, socket, bytes);
+    else this.#wait(socket, socket, bytes, sinceMs);
   }
 
   /** Counts memory that an open answer needs however well its client reads. The returned function ends that. */

@@ -23,7 +23,7 @@ import {
 import { onBehalfOfHeader } from '../../access/on-behalf-of.ts';
 import { metricsReaderRole, settingsAllowSignUp, userDocumentIdPrefix } from '../../access/user-documents.ts';
 import { documentAccessHooksOf, isReadOnlyUser } from '../../operations/document-access.ts';
-import type { HttpExchange, ReadWriteIntent } from '../exchange/exchange.ts';
+import type { ClientExchange, HttpExchange, ReadWriteIntent } from '../exchange/exchange.ts';
 import { cookiesIfOriginTrusted, isClientUsingTls, proxyPathPrefixOf, requireLoopbackHost } from './browser-guard.ts';
 
 export type ServerAccessLevel =
@@ -98,7 +98,7 @@ export function requireServerAccessLevel(exchange: HttpExchange, level: ServerAc
 
 /** @throws TercetError `unauthorized`, `forbidden` */
 export function requireDatabaseAccessLevel(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   database: Database,
   level: DatabaseAccessLevel,
 ): void {
@@ -118,7 +118,7 @@ export function requireDatabaseAccessLevel(
 
 /** Lets a request pass to its handler. @throws as {@link requireDatabaseAccessLevel} */
 export function authorizeDatabaseRequest(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   database: Database,
   level: DatabaseAccessLevel,
   access: ReadWriteIntent,
@@ -133,12 +133,12 @@ export function authorizeDatabaseRequest(
 }
 
 /** PouchDB keeps a checkpoint in the database from which it pulls, so readers write local documents too. */
-export function isLocalDocumentWrite({ method, segments: [, id = ''] }: HttpExchange): boolean {
+export function isLocalDocumentWrite({ method, segments: [, id = ''] }: ClientExchange): boolean {
   return (method === 'PUT' || method === 'DELETE') && (id === '_local' || id.startsWith('_local/'));
 }
 
 export function hasDatabaseAccessLevel(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   database: Database,
   level: DatabaseAccessLevel,
 ): boolean {

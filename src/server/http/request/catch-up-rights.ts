@@ -5,13 +5,13 @@
 
 import { failure, TercetError } from '../../../core/errors/errors.ts';
 import { effectiveDatabaseRight, isAccessRightAtLeast } from '../../access/database-security.ts';
-import type { HttpExchange } from '../exchange/exchange.ts';
+import type { ClientExchange } from '../exchange/exchange.ts';
 import { isLocalDocumentWrite } from './access-control.ts';
 import { awaitReadBarrier } from './leader-forwarding.ts';
 import { classifyReadOrWrite, isCatalogChangeRequest } from './strategy-routing.ts';
 
 /** Undefined: there is nothing to wait for. @throws TercetError `service_unavailable` */
-export function catchUpBeforeDenyingAccess(exchange: HttpExchange, name: string): Promise<unknown> | undefined {
+export function catchUpBeforeDenyingAccess(exchange: ClientExchange, name: string): Promise<unknown> | undefined {
   const { principal, segments, services } = exchange;
   const { cluster, databases, sharing } = services;
   if (principal.isAdmin || principal.name === undefined || cluster === undefined) return undefined;

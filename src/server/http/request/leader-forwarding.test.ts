@@ -20,7 +20,8 @@ test('a node that leaves its group while a request waits for the next leader ref
     services: { clock },
     header: () => undefined,
     bufferedBody: new Uint8Array(0),
-    shared: { bodyWatchdog: { throwIfAborted: () => undefined }, forwarder: { forward } },
+    mustHaveLogin: () => undefined,
+    shared: { forwarder: { forward } },
   } as unknown as HttpExchange;
   await expect(forwardUnlessLeader(exchange, group)).rejects.toBe(left);
   // A timer that outlives the request would throw here, and in a node it would end the process.

@@ -8,9 +8,10 @@ import { failure, TercetError } from '../../../core/errors/errors.ts';
 import type { Clock } from '../../../core/runtime/ports.ts';
 import type { LeadershipServices } from '../../../replication/services/node-services.ts';
 import {
+  type ClientExchange,
   defaultRequestConsistencyOptions,
   forwardedByNodeHeader,
-  type HttpExchange,
+  HttpExchange,
   type NodeRoutingResult,
 } from '../exchange/exchange.ts';
 import {
@@ -31,7 +32,7 @@ const retryMs = 100;
  * @throws TercetError `not_leader`, `no_leader`, `removed_from_cluster`, `write_outcome_unknown`, ...
  */
 export async function forwardUnlessLeader(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   cluster: LeadershipServices,
   {
     policy = 'as_configured',
@@ -59,7 +60,7 @@ export async function forwardUnlessLeader(
   }
 }
 
-function noLeaderError(exchange: HttpExchange, cluster: LeadershipServices): TercetError {
+function noLeaderError(exchange: ClientExchange, cluster: LeadershipServices): TercetError {
   const refusal = diskRefusal(exchange);
   const cause = explainPeerHandshakeFailure(exchange) ?? explainLostQuorum(exchange.services, cluster);
   if (refusal === undefined)
@@ -68,18 +69,18 @@ function noLeaderError(exchange: HttpExchange, cluster: LeadershipServices): Ter
 }
 
 /** The reason why this node alone may have no leader, as far as it knows. */
-export function localCauseOfNoLeader(exchange: HttpExchange): string | undefined {
+export function localCauseOfNoLeader(exchange: ClientExchange): string | undefined {
   return diskRefusal(exchange)?.reason ?? explainPeerHandshakeFailure(exchange);
 }
 
 /** Clocks that differ, or secrets that differ. The client is told, because nobody may be reading the log. */
-export function explainPeerHandshakeFailure({ services }: Pick<HttpExchange, 'services'>): string | undefined {
+export function explainPeerHandshakeFailure({ services }: Pick<ClientExchange, 'services'>): string | undefined {
   const [first] = services.node.peerRefusals?.() ?? [];
   return first && `This node and ${first.peer} do not speak with each other. ${first.reason}`;
 }
 
 /** A node whose disk takes no writes has left the group's work: it does not know who leads, or which data is current. */
-function diskRefusal({ services }: HttpExchange): TercetError | undefined {
+function diskRefusal({ services }: ClientExchange): TercetError | undefined {
   const health = services.node.storeHealth();
   if (health.kind === 'writable') return undefined;
   return failure(
@@ -89,13 +90,12 @@ function diskRefusal({ services }: HttpExchange): TercetError | undefined {
 }
 
 /** Reads a small body into memory. Resolves with whether the request can be sent a second time. */
-export async function bufferSmallRequestBody(exchange: HttpExchange): Promise<boolean> {
-  const { request, bufferedBody } = exchange;
+export async function bufferSmallRequestBody(exchange: ClientExchange): Promise<boolean> {
   // A right may have ended while the request waited for a leader.
-  if (bufferedBody !== undefined) exchange.shared.bodyWatchdog.throwIfAborted(request);
-  if (!hasStreamingBody(exchange)) return true;
+  if (exchange.bufferedBody !== undefined) exchange.mustHaveLogin();
+  if (!(exchange instanceof HttpExchange) || !hasStreamingBody(exchange)) return true;
   const { requestBodyBytesMax } = exchange.services.http.limits;
-  if (hasLargeRequestBody(request, Math.min(bufferedBodyBytesMax, requestBodyBytesMax))) return false;
+  if (hasLargeRequestBody(exchange.request, Math.min(bufferedBodyBytesMax, requestBodyBytesMax))) return false;
   await bufferRawBody(exchange, bufferedBodyBytesMax);
   return true;
 }
@@ -118,7 +118,7 @@ function awaitLeaderChange(clock: Clock, cluster: LeadershipServices): Promise<v
  * if this leader refused it while handing over: then it certainly did not happen.
  */
 export async function handleOrForwardToLeader(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   cluster: LeadershipServices,
   handle: () => Promise<void> | void,
 ): Promise<void> {
@@ -131,7 +131,7 @@ export async function handleOrForwardToLeader(
       return;
     } catch (error) {
       const isRefused = error instanceof TercetError && error.code === 'not_leader';
-      if (!isRefused || exchange.response.headersSent || clock.monotonic() >= deadline) throw error;
+      if (!isRefused || exchange.hasBegunAnswer || clock.monotonic() >= deadline) throw error;
     }
     // The leader's answer has its own headers for this.
     exchange.handling = defaultRequestConsistencyOptions;
@@ -148,7 +148,7 @@ export async function handleOrForwardToLeader(
  * @throws TercetError at once for invalid parameters of a feed. The promise rejects only for a failure of the cluster.
  */
 export function awaitReadBarrier(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   cluster: LeadershipServices,
 ): ReturnType<LeadershipServices['readBarrier']> {
   return retryForLiveChangesFeed(exchange, cluster, () => cluster.readBarrier());
@@ -156,11 +156,12 @@ export function awaitReadBarrier(
 
 /** Makes one attempt, or for a live feed as many as its time allows; see {@link awaitReadBarrier}. */
 export function retryForLiveChangesFeed<Result>(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   cluster: LeadershipServices,
   attempt: () => Promise<Result>,
 ): Promise<Result> {
-  const timeoutMs = exchange.segments[1] === '_changes' ? feedWaitTimeoutMs(exchange.query) : undefined;
+  if (exchange.segments[1] !== '_changes' || !(exchange instanceof HttpExchange)) return attempt();
+  const timeoutMs = feedWaitTimeoutMs(exchange.query);
   return timeoutMs === undefined ? attempt() : repeatForFeed(exchange, cluster, { attempt, timeoutMs });
 }
 

@@ -23,10 +23,10 @@ import type { ClusterServices } from '../../../replication/services/node-service
 import type { Database } from '../../../storage/database/database.ts';
 import type { QuorumWriteReceipt, RequestedQuorum } from '../../../storage/database/writing/write-path.ts';
 import {
+  type ClientExchange,
   consistencyHeadersForWrite,
   defaultRequestConsistencyOptions,
   forwardedByNodeHeader,
-  type HttpExchange,
   type NodeRoutingResult,
   type NodeRoutingResultOrPromise,
   type ReadWriteIntent,
@@ -55,7 +55,7 @@ const countNames = ['n', 'r', 'w', 'pr', 'pw'] as const;
 
 /** @throws TercetError at once, even though other errors reject the promise */
 export function routeLeaderlessRequest(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   cluster: ClusterServices,
   access: ReadWriteIntent,
 ): NodeRoutingResultOrPromise {
@@ -93,7 +93,7 @@ export function routeLeaderlessRequest(
  * Whether the request relies on all documents of one replica. Lists, feeds and queries do. So does a write, because a replica that is
  * bootstrapping may lack a validation function.
  */
-function needsReadyReplica(exchange: HttpExchange, access: ReadWriteIntent): boolean {
+function needsReadyReplica(exchange: ClientExchange, access: ReadWriteIntent): boolean {
   const [second = ''] = (exchange.segments[1] ?? '').split('/', 1);
   return access !== 'neither' && idOfDocumentRead(exchange) === undefined && !perReplicaEndpoints.has(second);
 }
@@ -102,7 +102,7 @@ function needsReadyReplica(exchange: HttpExchange, access: ReadWriteIntent): boo
  * Refuses requests on a node that was removed from the cluster: no other node would hear of its writes, and its data may be
  * long out of date, which only `eventual` reads allow. @throws TercetError `removed_from_cluster`
  */
-function rejectIfRemoved({ query }: HttpExchange, cluster: ClusterServices, access: ReadWriteIntent): void {
+function rejectIfRemoved({ query }: ClientExchange, cluster: ClusterServices, access: ReadWriteIntent): void {
   const advice = cluster.removal();
   if (advice === undefined) return;
   const mayBeOld = access === 'read' && query.get('consistency') === 'eventual';
@@ -112,7 +112,7 @@ function rejectIfRemoved({ query }: HttpExchange, cluster: ClusterServices, acce
 // --- the client coordinates
 
 /** @throws TercetError `query_parse_error` */
-function isClientCoordinated({ query }: HttpExchange): boolean {
+function isClientCoordinated({ query }: ClientExchange): boolean {
   if (!query.has('coordinator')) return false;
   const parameters = requestParameterReaderOfQuery(query);
   if (readEnumParameter(parameters, 'coordinator', ['node', 'client']) === 'node') return false;
@@ -123,7 +123,7 @@ function isClientCoordinated({ query }: HttpExchange): boolean {
 
 /** For a client that coordinates: no other replica is written to or asked, and no hint is kept. */
 function singleReplicaHandling(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   placement: LeaderlessPlacement,
   access: ReadWriteIntent,
 ): RequestConsistencyOptions {
@@ -154,7 +154,7 @@ function noReplicaError({ owners }: LeaderlessPlacement): TercetError {
 }
 
 /** The counts that the request names. @throws TercetError `query_parse_error` */
-function parseRequestedQuorum(exchange: HttpExchange, { settings: { n } }: LeaderlessPlacement): RequestedQuorum {
+function parseRequestedQuorum(exchange: ClientExchange, { settings: { n } }: LeaderlessPlacement): RequestedQuorum {
   const { query } = exchange;
   if (!countNames.some((name) => query.has(name))) return noRequestedQuorum;
   const parameters = requestParameterReaderOfQuery(query);
@@ -172,7 +172,7 @@ const noRequestedQuorum: RequestedQuorum = {};
 // --- writes
 
 function writeHandling(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   { owners: all, settings }: LeaderlessPlacement,
   quorum: RequestedQuorum,
 ): RequestConsistencyOptions {
@@ -210,7 +210,7 @@ interface LeaderlessRead {
 }
 
 function routeRead(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   leaderless: LeaderlessServices,
   { name, placement, requestedQuorum }: LeaderlessRead,
 ): RequestConsistencyOptions | Promise<RequestConsistencyOptions> {
@@ -252,7 +252,7 @@ function heldBy(nodes: readonly string[]): SessionPosition {
 
 /** Whether every quorum that can answer this read has a node that holds the data up to this session position. */
 function isMetByQuorum(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   { placement: { owners, settings }, requestedQuorum }: LeaderlessRead,
   position: SessionPosition,
 ): boolean {
@@ -267,7 +267,7 @@ function readHandling(consistency: string): RequestConsistencyOptions {
 }
 
 /** The document that a GET reads. Undefined for lists, feeds and documents that stay on one replica. */
-function idOfDocumentRead({ method, segments }: HttpExchange): string | undefined {
+function idOfDocumentRead({ method, segments }: ClientExchange): string | undefined {
   const [, second, third] = segments;
   if (second === undefined || (method !== 'GET' && method !== 'HEAD')) return undefined;
   // A client may encode the slash of `_design/x`, which is then one segment.
@@ -283,7 +283,7 @@ const unreadHeartbeatsWaitMs = 250;
 
 /** Takes the request to an owner, and to the next one as long as it was certainly not begun. */
 async function forwardToOwner(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   leaderless: LeaderlessServices,
   { name, placement }: { readonly name: string; readonly placement: LeaderlessPlacement },
 ): Promise<NodeRoutingResult> {

@@ -3,8 +3,8 @@
 import { failure } from '../../../core/errors/errors.ts';
 import type { ClusterServices } from '../../../replication/services/node-services.ts';
 import {
+  type ClientExchange,
   defaultRequestConsistencyOptions,
-  type HttpExchange,
   type ReadWriteIntent,
   type RequestConsistencyOptions,
 } from '../exchange/exchange.ts';
@@ -15,7 +15,7 @@ import {
  * @throws TercetError `removed_from_cluster`, `service_unavailable`
  */
 export function refuseWriteWhileLeaving(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   cluster: ClusterServices,
   access: ReadWriteIntent,
 ): RequestConsistencyOptions {

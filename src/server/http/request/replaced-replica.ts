@@ -10,14 +10,18 @@
 import { leaderWaitTimeoutMs } from '../../../core/config/config.ts';
 import { TercetError } from '../../../core/errors/errors.ts';
 import { awaitWithTimeout } from '../../../core/runtime/timeouts.ts';
-import { defaultRequestConsistencyOptions, type HttpExchange } from '../exchange/exchange.ts';
+import { type ClientExchange, defaultRequestConsistencyOptions, HttpExchange } from '../exchange/exchange.ts';
 import { hasStreamingBody } from '../exchange/request-body.ts';
 import { awaitStrategySwitchOutcome } from './switching.ts';
 
 type Outcome = void | Promise<void>;
 
 /** Makes no promise of its own for a request that is answered or refused at once. */
-export function retryIfReplicaReplaced(exchange: HttpExchange, attempt: () => Outcome, again: () => Outcome): Outcome {
+export function retryIfReplicaReplaced(
+  exchange: ClientExchange,
+  attempt: () => Outcome,
+  again: () => Outcome,
+): Outcome {
   const refused = (error: unknown): Promise<void> => {
     const { replica, segments, services } = exchange;
     const mayBeReplaced = replica !== undefined && (replica.isRetired || replica.gate.isClosed);
@@ -39,14 +43,14 @@ export function retryIfReplicaReplaced(exchange: HttpExchange, attempt: () => Ou
   }
 }
 
-function isRetryable(exchange: HttpExchange, error: unknown): boolean {
-  const { request, response } = exchange;
-  const isUnread = request.readableFlowing === null && !request.readableDidRead;
+function isRetryable(exchange: ClientExchange, error: unknown): boolean {
+  const request = exchange instanceof HttpExchange ? exchange.request : undefined;
+  const isUnread = request?.readableFlowing === null && !request.readableDidRead;
   return (
     error instanceof TercetError &&
     error.status === 503 &&
     error.writeOutcome === 'did_not_happen' &&
-    !response.headersSent &&
+    !exchange.hasBegunAnswer &&
     (isUnread || !hasStreamingBody(exchange))
   );
 }

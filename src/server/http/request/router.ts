@@ -6,14 +6,16 @@
 
 import { failure } from '../../../core/errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
-import type { ClusterServices, Principal } from '../../../replication/services/node-services.ts';
+import type { Principal } from '../../../replication/services/node-services.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import { isSystemDatabase } from '../../../storage/database/databases.ts';
 import { documentAccessHooksOf } from '../../operations/document-access.ts';
 import { tooManyConnectionsError } from '../exchange/connection-limiter.ts';
 import { corsPreflightHeaders } from '../exchange/cors.ts';
-import type { HttpExchange, NodeRoutingResult } from '../exchange/exchange.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
 import { sendEmptyResponse, sendErrorResponse } from '../exchange/respond.ts';
+import type { DocumentOrAttachmentPath } from '../input/request-url.ts';
+import { parseDocumentPath } from '../input/request-url.ts';
 import {
   authenticateRequest,
   authorizeDatabaseRequest,
@@ -24,14 +26,10 @@ import {
   setRequestPrincipal,
 } from './access-control.ts';
 import { auditedRouteOf, handleWithAudit } from './audit.ts';
-import { catchUpBeforeDenyingAccess } from './catch-up-rights.ts';
+import { routeToDatabase } from './database-routing.ts';
 import { requireSignedInAsDeviceUser } from './device-user.ts';
-import { handleOrForwardToLeader } from './leader-forwarding.ts';
-import { retryIfReplicaReplaced } from './replaced-replica.ts';
 import { abortRequestIfAccessRevoked } from './revoke-open-requests.ts';
-import { classifyReadOrWrite, routeByStrategy } from './strategy-routing.ts';
-import { handleDuringStrategySwitch } from './switching.ts';
-import { beginWriteTrace, writeTraceHeaderName } from './tracing.ts';
+import { classifyReadOrWrite } from './strategy-routing.ts';
 
 type Outcome = void | Promise<void>;
 
@@ -43,11 +41,6 @@ export interface ServerLevelEndpoint {
 export interface DatabaseLevelEndpoint {
   readonly level: DatabaseAccessLevel;
   handle(exchange: HttpExchange, database: Database): Outcome;
-}
-
-export interface DocumentOrAttachmentPath {
-  readonly id: string;
-  readonly attachment: string | undefined;
 }
 
 export interface DocumentLevelEndpoint {
@@ -147,22 +140,9 @@ function route(routes: HttpRouteTable, exchange: HttpExchange, first: string | u
     if (methods === undefined || hasExtraSegments(routes, exchange, 0)) throw failure('not_found', 'missing');
     return onServer(exchange, methods);
   }
-  const ready =
-    exchange.request.headers[writeTraceHeaderName] === undefined
-      ? rightsReady(exchange, first)
-      : beginWriteTrace(exchange, parseDocumentPath(exchange.segments).id).then(() => rightsReady(exchange, first));
-  return ready === undefined
-    ? inDatabase(routes, exchange, first)
-    : ready.then(() => inDatabase(routes, exchange, first));
-}
-
-/** Lets a request wait for rights that may be on their way to this node. */
-function rightsReady(exchange: HttpExchange, name: string): Promise<unknown> | undefined {
-  const { method, principal, segments, services } = exchange;
-  // An admin who creates the database of a user does not wait for the cluster to do the same.
-  const isCreation = segments.length === 1 && method === 'PUT';
-  const userDatabaseReady = isCreation ? undefined : services.userDatabases?.whenReady(name, principal);
-  return userDatabaseReady ?? catchUpBeforeDenyingAccess(exchange, name);
+  const ofNode = exchange.segments.length === 1 && isReading(exchange) ? routes.unlessDatabase.get(first) : undefined;
+  if (ofNode !== undefined && !exchange.services.databases.has(first)) return onServer(exchange, ofNode);
+  return routeToDatabase(exchange, first, () => throttleAndDispatch(routes, exchange, first));
 }
 
 function onServer(exchange: HttpExchange, methods: EndpointsByMethod<ServerLevelEndpoint>): Outcome {
@@ -171,36 +151,6 @@ function onServer(exchange: HttpExchange, methods: EndpointsByMethod<ServerLevel
   requireServerAccessLevel(exchange, endpoint.level);
   exchange.hasRight = exchange.principal.isAdmin || exchange.principal.name !== undefined;
   return endpoint.handle(exchange);
-}
-
-function inDatabase(routes: HttpRouteTable, exchange: HttpExchange, name: string): Outcome {
-  const { cluster, databases } = exchange.services;
-  const isAlone = exchange.segments.length === 1;
-  if (isAlone && routes.unlessDatabase.has(name) && !databases.has(name) && isReading(exchange))
-    return onServer(exchange, routes.unlessDatabase.get(name) as EndpointsByMethod<ServerLevelEndpoint>);
-  if (cluster === undefined) return throttleAndDispatch(routes, exchange, name);
-  const attempt = () =>
-    retryIfReplicaReplaced(
-      exchange,
-      () => routeAndHandle(routes, exchange, cluster),
-      () => inDatabase(routes, exchange, name),
-    );
-  return databases.replication(name).switching === undefined
-    ? attempt()
-    : handleDuringStrategySwitch(exchange, cluster, attempt);
-}
-
-function routeAndHandle(routes: HttpRouteTable, exchange: HttpExchange, cluster: ClusterServices): Outcome {
-  const name = exchange.segments[0]!;
-  const handle = (routed: NodeRoutingResult): Outcome => {
-    if (routed === 'answered') return;
-    exchange.handling = routed;
-    const answer = () => throttleAndDispatch(routes, exchange, name);
-    const { isRepeatable = false, leadership = cluster } = routed;
-    return isRepeatable ? handleOrForwardToLeader(exchange, leadership, answer) : answer();
-  };
-  const routing = routeByStrategy(exchange, cluster, name);
-  return routing instanceof Promise ? routing.then(handle) : handle(routing);
 }
 
 /** Whether the path has segments after the one at `index`, which would name nothing. */
@@ -268,16 +218,6 @@ function onDatabase(
   const mayBeOwn = segments.length === 1 && principal.name !== undefined;
   exchange.hasRight = principal.isAdmin || mayBeOwn || documentAccessHooksOf(exchange, database) === undefined;
   return endpoint.handle(exchange, database);
-}
-
-/** `_design/x` and `_local/x` are ids of two segments, unless the client encoded their slash. */
-export function parseDocumentPath(segments: readonly string[]): DocumentOrAttachmentPath {
-  const second = segments[1] as string;
-  const isReserved = second === '_design' || second === '_local';
-  const idSegments = isReserved ? 2 : 1;
-  const id = segments.slice(1, 1 + idSegments).join('/');
-  const rest = segments.slice(1 + idSegments);
-  return { id, attachment: rest.length === 0 ? undefined : rest.join('/') };
 }
 
 /** The endpoint for the request's method; answers 405 itself when there is none. */

@@ -15,7 +15,7 @@ import type { SessionConsistencyService } from '../../../replication/services/se
 import type { Database } from '../../../storage/database/database.ts';
 import type { Databases } from '../../../storage/database/databases.ts';
 import type {
-  HttpExchange,
+  ClientExchange,
   NodeRoutingResult,
   NodeRoutingResultOrPromise,
   ReadWriteIntent,
@@ -44,7 +44,7 @@ interface SessionStep {
 
 /** @throws TercetError `bad_request` for a read, which would otherwise be weaker than its client believes */
 export function parseSessionPositionsHeader(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   access: ReadWriteIntent,
   database?: string,
 ): ClientSessionPositions {
@@ -61,7 +61,7 @@ export function sessionIdentityOf(replication: ReturnType<Databases['replication
 }
 
 /** Makes no promise of its own for a request without positions. */
-export function withSessionConsistency(exchange: HttpExchange, step: SessionStep): NodeRoutingResultOrPromise {
+export function withSessionConsistency(exchange: ClientExchange, step: SessionStep): NodeRoutingResultOrPromise {
   const { databases, node, sessions } = exchange.services;
   if (sessions === undefined || step.access === 'neither') return step.route();
   const database = databases.get(exchange.segments[0]!);

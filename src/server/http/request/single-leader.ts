@@ -15,10 +15,10 @@ import type { LeadershipServices, RaftGroupLogPosition } from '../../../replicat
 import type { SingleLeaderAckReceipt } from '../../../storage/database/writing/write-path.ts';
 import { formatOnBehalfOfHeader } from '../../access/on-behalf-of.ts';
 import {
+  type ClientExchange,
   consistencyHeadersForWrite,
   defaultRequestConsistencyOptions,
   forwardedByNodeHeader,
-  type HttpExchange,
   type NodeRoutingResult,
   type NodeRoutingResultOrPromise,
   type ReadWriteIntent,
@@ -38,7 +38,7 @@ import { parseSessionPositionsHeader, sessionNotReachedErrorText } from './sessi
 
 /** @throws TercetError at once, even though other errors reject the promise */
 export function routeSingleLeaderRequest(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   cluster: LeadershipServices,
   access: ReadWriteIntent,
 ): NodeRoutingResultOrPromise {
@@ -57,7 +57,7 @@ export function routeSingleLeaderRequest(
 /** The sender needs no word of overtaken revisions, whose tombstones keep their content. */
 const lateRevisionOptions = { isMoved: true, onOvertaken: () => {} } as const;
 
-async function routeWrite(exchange: HttpExchange, cluster: LeadershipServices): Promise<NodeRoutingResult> {
+async function routeWrite(exchange: ClientExchange, cluster: LeadershipServices): Promise<NodeRoutingResult> {
   const ack = parseRequestedWriteAck(exchange.query);
   const wantsReceipt = booleanQueryParameter(exchange.query, 'receipt');
   const { connections } = exchange.shared;
@@ -98,7 +98,7 @@ async function routeWrite(exchange: HttpExchange, cluster: LeadershipServices): 
 }
 
 /** Whether a leader that hands over may take the request to the next one. For a forwarded request the follower does that. */
-function mayGoOnElsewhere(exchange: HttpExchange, cluster: LeadershipServices): boolean {
+function mayGoOnElsewhere(exchange: ClientExchange, cluster: LeadershipServices): boolean {
   const { forwarder } = exchange.shared;
   const wasForwarded = exchange.header(forwardedByNodeHeader) !== undefined;
   return forwarder !== undefined && !wasForwarded && cluster.followerWrites === 'forward';
@@ -108,7 +108,7 @@ function mayGoOnElsewhere(exchange: HttpExchange, cluster: LeadershipServices): 
  * Whether the request is one document in JSON, PUT under an ordinary id or POSTed. Its handler may still find that it is no
  * plain edit.
  */
-function mayForwardEdit(exchange: HttpExchange, cluster: LeadershipServices): boolean {
+function mayForwardEdit(exchange: ClientExchange, cluster: LeadershipServices): boolean {
   const { method, segments } = exchange;
   const [name = '', id, ...below] = segments;
   const isDocument =
@@ -136,7 +136,7 @@ function formatReceipt({ met, policy, term, index, durableOn, elapsedMs }: Singl
 
 /** @throws TercetError `consistency_unavailable`, `bad_request`, `query_parse_error`, ... */
 export async function awaitReadConsistency(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   cluster: LeadershipServices,
 ): Promise<RequestConsistencyOptions> {
   const level = exchange.query.get('consistency') ?? 'linearizable';
@@ -154,7 +154,7 @@ export async function awaitReadConsistency(
 }
 
 /** Waits for the requested level of consistency, and returns its description for the answer. */
-function consistencyWaiter(exchange: HttpExchange, level: string): (cluster: LeadershipServices) => Promise<string> {
+function consistencyWaiter(exchange: ClientExchange, level: string): (cluster: LeadershipServices) => Promise<string> {
   const stalenessMsMax = integerQueryParameter(exchange.query, 'max_staleness_ms');
   if ((level === 'bounded') !== (stalenessMsMax !== undefined))
     throw failure('query_parse_error', '`consistency=bounded` and `max_staleness_ms` go together.');
@@ -172,13 +172,13 @@ function consistencyWaiter(exchange: HttpExchange, level: string): (cluster: Lea
   }
 }
 
-async function linearizable(exchange: HttpExchange, cluster: LeadershipServices, reason: string): Promise<string> {
+async function linearizable(exchange: ClientExchange, cluster: LeadershipServices, reason: string): Promise<string> {
   const { by } = await awaitReadBarrier(exchange, cluster).catch(consistencyRefusal(exchange, cluster, reason));
   return `linearizable;by=${by}`;
 }
 
 /** A replica that is too old for the request is brought up to date first. */
-async function bounded(exchange: HttpExchange, cluster: LeadershipServices, stalenessMsMax: number): Promise<string> {
+async function bounded(exchange: ClientExchange, cluster: LeadershipServices, stalenessMsMax: number): Promise<string> {
   const stalenessMs = cluster.stalenessMs();
   if (stalenessMs !== undefined && stalenessMs <= stalenessMsMax) return `bounded${formatStaleness(stalenessMs)}`;
   const age = stalenessMs === undefined ? 'of unknown age' : `${Math.ceil(stalenessMs)} ms old`;
@@ -190,7 +190,7 @@ function formatStaleness(stalenessMs: number | undefined): string {
 }
 
 async function awaitPosition(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   cluster: LeadershipServices,
   position: RaftGroupLogPosition,
 ): Promise<void> {
@@ -204,14 +204,17 @@ async function awaitPosition(
 }
 
 /** A position of an earlier term may have been lost with its leader. That does not matter to a database that was created later. */
-function isBeforeCreation({ segments: [name = ''], services }: HttpExchange, { term }: RaftGroupLogPosition): boolean {
+function isBeforeCreation(
+  { segments: [name = ''], services }: ClientExchange,
+  { term }: RaftGroupLogPosition,
+): boolean {
   const { reference = 0 } = services.databases.replication(name);
   return services.cluster?.status().epochs.some((epoch) => epoch.term > term && epoch.firstIndex <= reference) === true;
 }
 
 /** An operating error becomes a refusal that names other levels to ask for. A defect stays a defect. */
 function consistencyRefusal(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   cluster: LeadershipServices,
   reason: string,
   subcode?: ErrorSubcode,

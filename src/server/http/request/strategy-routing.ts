@@ -18,9 +18,9 @@ import type { ClusterServices } from '../../../replication/services/node-service
 import type { Database } from '../../../storage/database/database.ts';
 import { strategySwitchedError } from '../../../storage/database/write-gate.ts';
 import {
+  type ClientExchange,
   defaultRequestConsistencyOptions,
   forwardedByNodeHeader,
-  type HttpExchange,
   type NodeRoutingResult,
   type NodeRoutingResultOrPromise,
   type ReadWriteIntent,
@@ -69,7 +69,7 @@ const usersWaitMsMax = 2_000;
 const usersPollMs = 20;
 
 type StrategyRouter = (
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   cluster: ClusterServices,
   access: ReadWriteIntent,
 ) => NodeRoutingResultOrPromise;
@@ -83,7 +83,7 @@ const routerByStrategy: Readonly<Record<ReplicationStrategyName, StrategyRouter>
 
 /** @throws TercetError at once, even though other errors reject the promise */
 export function routeByStrategy(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   cluster: ClusterServices,
   name: string,
 ): NodeRoutingResultOrPromise {
@@ -96,7 +96,7 @@ export function routeByStrategy(
 
 /** The database may exist although this node has not heard of it yet. */
 async function routeToUnknownDatabase(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   cluster: ClusterServices,
   name: string,
 ): Promise<NodeRoutingResult> {
@@ -117,13 +117,13 @@ async function routeToUnknownDatabase(
 }
 
 /** The first leader of a cluster serves a moment before it has created `_users`. The wait is short, because an admin may delete that database. */
-async function awaitUsersDatabase({ services: { clock, databases } }: HttpExchange): Promise<void> {
+async function awaitUsersDatabase({ services: { clock, databases } }: ClientExchange): Promise<void> {
   const deadline = clock.monotonic() + usersWaitMsMax;
   while (!databases.has('_users') && clock.monotonic() < deadline) await sleepOnClock(clock, usersPollMs);
 }
 
 function routeToKnownDatabase(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   cluster: ClusterServices,
   name: string,
 ): NodeRoutingResultOrPromise {
@@ -162,7 +162,7 @@ function routeToKnownDatabase(
  * A node ignores the options of other strategies, as CouchDB's clients expect. With `if_strategy` a client that relies on such an
  * option is refused after a switch. @throws TercetError `bad_request`, `query_parse_error`
  */
-function requireStrategy(exchange: HttpExchange, database: Database, present: ReplicationStrategyName): void {
+function requireStrategy(exchange: ClientExchange, database: Database, present: ReplicationStrategyName): void {
   const needed = readEnumParameter(
     requestParameterReaderOfQuery(exchange.query),
     'if_strategy',
@@ -176,7 +176,7 @@ function requireStrategy(exchange: HttpExchange, database: Database, present: Re
 
 /** Another database may have the name after the wait, so the request is routed from the start. */
 async function routeOnceReady(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   cluster: ClusterServices,
   name: string,
 ): Promise<NodeRoutingResult> {
@@ -189,25 +189,25 @@ async function routeOnceReady(
   return routeByStrategy(exchange, cluster, name);
 }
 
-function accessKindOf(exchange: HttpExchange): ReplicaRequestKind {
+function accessKindOf(exchange: ClientExchange): ReplicaRequestKind {
   if (exchange.principal.isPeer) return 'copy';
   if (classifyReadOrWrite(exchange) === 'read') return 'read';
   return exchange.header(forwardedByNodeHeader) === undefined ? 'write' : 'relayed';
 }
 
 /** Whether the request changes the group's catalog, whatever the database's strategy. */
-export function isCatalogChangeRequest({ method, segments }: HttpExchange): boolean {
+export function isCatalogChangeRequest({ method, segments }: ClientExchange): boolean {
   const [, second] = segments;
   if (second === undefined) return method === 'DELETE';
   if (method === 'DELETE') return sharingEndpoints.has(second) || second === '_replication';
   return (loggedSettings.has(second) || sharingEndpoints.has(second)) && (method === 'PUT' || method === 'POST');
 }
 
-export function isDatabaseSharingUpdate(exchange: HttpExchange): boolean {
+export function isDatabaseSharingUpdate(exchange: ClientExchange): boolean {
   return sharingEndpoints.has(exchange.segments[1] ?? '') && isCatalogChangeRequest(exchange);
 }
 
-export function classifyReadOrWrite({ method, segments, takeOver }: HttpExchange): ReadWriteIntent {
+export function classifyReadOrWrite({ method, segments, takeOver }: ClientExchange): ReadWriteIntent {
   // An editor reads and writes for hours. Its live document does that by itself.
   if (takeOver !== undefined) return 'neither';
   const second = segments[1] ?? '';

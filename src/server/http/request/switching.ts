@@ -11,25 +11,27 @@ import { failure, TercetError } from '../../../core/errors/errors.ts';
 import type { ClusterServices } from '../../../replication/services/node-services.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import { isStrategySwitchedError } from '../../../storage/database/write-gate.ts';
-import type { HttpExchange } from '../exchange/exchange.ts';
+import type { ClientExchange } from '../exchange/exchange.ts';
+import { HttpExchange } from '../exchange/exchange.ts';
 import { hasLargeRequestBody } from '../exchange/request-body.ts';
 import { awaitReadBarrier } from './leader-forwarding.ts';
 import { classifyReadOrWrite } from './strategy-routing.ts';
 
 /** @param attempt routes the request and answers it */
 export async function handleDuringStrategySwitch(
-  exchange: HttpExchange,
+  exchange: ClientExchange,
   cluster: ClusterServices,
   attempt: () => void | Promise<void>,
 ): Promise<void> {
   const name = exchange.segments[0]!;
   await admit(exchange, cluster, name);
   // A write with a long body cannot begin anew, so the gate gives it a moment to end.
-  if (!hasLargeRequestBody(exchange.request) || classifyReadOrWrite(exchange) !== 'write') return attempt();
+  const isLong = exchange instanceof HttpExchange && hasLargeRequestBody(exchange.request);
+  if (!isLong || classifyReadOrWrite(exchange) !== 'write') return attempt();
   return exchange.services.databases.get(name).gate.expect((async () => attempt())());
 }
 
-async function admit(exchange: HttpExchange, cluster: ClusterServices, name: string): Promise<void> {
+async function admit(exchange: ClientExchange, cluster: ClusterServices, name: string): Promise<void> {
   const { query, segments, services } = exchange;
   const { databases } = services;
   // An admin may look at a switch, or cancel it, while it is closed.
@@ -45,7 +47,7 @@ async function admit(exchange: HttpExchange, cluster: ClusterServices, name: str
 
 /** Resolves when the replica is open, or another one has taken its place. */
 export async function awaitStrategySwitchOutcome(
-  { services: { databases } }: HttpExchange,
+  { services: { databases } }: ClientExchange,
   replica: Database,
 ): Promise<void> {
   await replica.gate.opened().catch(async (cause: unknown) => {

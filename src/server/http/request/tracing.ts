@@ -2,14 +2,14 @@
 
 import { failure } from '../../../core/errors/errors.ts';
 import { requireServerAdmin } from '../../access/database-security.ts';
-import { forwardedByNodeHeader, type HttpExchange } from '../exchange/exchange.ts';
+import { type ClientExchange, forwardedByNodeHeader } from '../exchange/exchange.ts';
 import { classifyReadOrWrite } from './strategy-routing.ts';
 
 export const writeTraceHeaderName = 'tercet-trace';
 
 /** @param document the id in the path; empty when it has none @throws TercetError `bad_request`, `unauthorized` */
-export async function beginWriteTrace(exchange: HttpExchange, document: string): Promise<void> {
-  const { principal, request, segments, services } = exchange;
+export async function beginWriteTrace(exchange: ClientExchange, document: string): Promise<void> {
+  const { headers, principal, segments, services } = exchange;
   const { traces } = services;
   const requested = exchange.header(writeTraceHeaderName) ?? '';
   if (traces === undefined || classifyReadOrWrite(exchange) !== 'write' || /^off$/i.test(requested)) return;
@@ -21,7 +21,7 @@ export async function beginWriteTrace(exchange: HttpExchange, document: string):
   if (!['PUT', 'DELETE'].includes(exchange.method) || !/^(_design\/|[^_])/.test(document))
     throw failure('bad_request', 'A trace follows one document: use PUT or DELETE with its id in the path.');
   const id = isFirst ? await traces.begin({ database: segments[0] ?? '', document }) : requested;
-  request.headers[writeTraceHeaderName] = id;
+  headers[writeTraceHeaderName] = id;
   const recordHop = (direction: 'sent' | 'arrived', kind: 'forward' | 'reply', peer: string) =>
     traces.addStep(id, { kind: direction, peer, message: { kind } });
   if (from === undefined) traces.addStep(id, { kind: 'request' });

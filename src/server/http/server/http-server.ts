@@ -156,8 +156,8 @@ export class HttpServer {
       return;
     }
     countHttpRequest(counters, request.method ?? '');
-    const isEditor = upgrade === 'editor' && services.collaboration !== undefined;
-    const takeOver = isEditor ? () => this.#handToEditor(connection) : undefined;
+    const isWebSocket = upgrade === 'calls' || (upgrade === 'editor' && services.collaboration !== undefined);
+    const takeOver = isWebSocket ? () => this.#handToWebSocket(connection) : undefined;
     const begin = () => connection.writable && this.#handle(request, response, { expectsContinue, takeOver });
     // Authentication comes before a request's own time slice. In a flood it waits too, as work of the connection's last user.
     const tenant = isEventLoopLagging() ? connectionLimiter.tenantOf(connection) : undefined;
@@ -185,7 +185,7 @@ export class HttpServer {
   }
 
   /** The caller has to listen to the socket at once. */
-  #handToEditor(connection: ClientConnection): SocketReleasedFromHttp {
+  #handToWebSocket(connection: ClientConnection): SocketReleasedFromHttp {
     this.#shared.connections.release(connection);
     const released = connection.release();
     released.socket.resume();

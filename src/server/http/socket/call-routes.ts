@@ -1,0 +1,85 @@
+/** Translates the calls of a WebSocket into operations, and their results into the answers that the HTTP endpoints give. */
+
+import type { SocketOperationName } from '../../../core/calls/socket-protocol.ts';
+import { isJsonObject } from '../../../core/document/json/json-values.ts';
+import type { Database } from '../../../storage/database/database.ts';
+import { deleteDocumentForCaller } from '../../operations/delete.ts';
+import { renderDocumentForReader } from '../../operations/document-access.ts';
+import { readDocumentForCaller } from '../../operations/read.ts';
+import { transactForCaller } from '../../operations/transact.ts';
+import { admitDocumentWrite, storeDocumentWrite } from '../../operations/write.ts';
+import { requestedBaseRevision } from '../documents/document-input.ts';
+import type { SocketAnswer } from '../exchange/socket-call.ts';
+import { callDeclinedError, type SocketCall } from '../exchange/socket-call.ts';
+import { booleanQueryParameter } from '../input/query-parameters.ts';
+import type { DatabaseAccessLevel } from '../request/access-control.ts';
+
+interface SocketRoute {
+  readonly level: DatabaseAccessLevel;
+  /** The parameters that the route or the routing reads. A call with another one is declined. */
+  readonly parameters: readonly string[];
+  run(call: SocketCall, database: Database): Promise<SocketAnswer>;
+}
+
+const ofReads = ['if_strategy', 'consistency', 'max_staleness_ms', 'r'];
+const ofWrites = ['if_strategy', 'ack', 'w', 'retry'];
+const found: SocketAnswer = { status: 200, headers: [] };
+
+export const socketRoutes: Readonly<Record<SocketOperationName, SocketRoute>> = {
+  read: { level: 'document', parameters: [...ofReads, 'conflicts'], run: read },
+  write: { level: 'document', parameters: [...ofWrites, 'if_changed'], run: write },
+  delete: { level: 'document', parameters: [...ofWrites, 'rev', 'sides'], run: remove },
+  patch: { level: 'document', parameters: ofWrites, run: decline },
+  find: { level: 'list', parameters: ofReads, run: decline },
+  transact: { level: 'list', parameters: ofWrites, run: transact },
+};
+
+async function read(call: SocketCall, database: Database): Promise<SocketAnswer> {
+  const conflicts = booleanQueryParameter(call.query, 'conflicts');
+  const document = await readDocumentForCaller(call, database, call.segments[1]!, { conflicts });
+  call.addToResult(renderDocumentForReader(call, database, document));
+  return found;
+}
+
+async function write(call: SocketCall, database: Database): Promise<SocketAnswer> {
+  const document = await call.parseDocuments(call.bufferedBody!);
+  if (!isJsonObject(document) || (typeof document._id === 'string' && document._id.startsWith('_'))) decline();
+  const admitted = await admitDocumentWrite(call, database, { id: call.segments[1], document });
+  const ifChanged = admitted.base !== undefined && booleanQueryParameter(call.query, 'if_changed');
+  const { deleted, id, revision } = await storeDocumentWrite(call, database, admitted, {
+    ifChanged,
+    storeAttachments: decline,
+  });
+  return written(call, deleted && call.method === 'PUT' ? 200 : 201, { id, rev: revision });
+}
+
+async function remove(call: SocketCall, database: Database): Promise<SocketAnswer> {
+  const id = call.segments[1]!;
+  const base = requestedBaseRevision(call, undefined);
+  const { revision, sides } = await deleteDocumentForCaller(call, database, {
+    id,
+    base,
+    sides: call.query.get('sides'),
+  });
+  return written(call, 200, { id, rev: revision, sides });
+}
+
+async function transact(call: SocketCall, database: Database): Promise<SocketAnswer> {
+  const body = await call.parseDocuments(call.bufferedBody!);
+  call.addToResult(JSON.stringify(await transactForCaller(call, database, { body, storeAttachments: decline })));
+  return { status: 201, headers: [] };
+}
+
+function written(
+  call: SocketCall,
+  status: number,
+  row: { id: string; rev: string; sides?: string | undefined },
+): SocketAnswer {
+  call.addToResult(JSON.stringify({ ok: true, ...row }));
+  // A trace takes the revision from this header.
+  return { status, headers: call.trace ? ['ETag', `"${row.rev}"`] : [] };
+}
+
+function decline(): never {
+  throw callDeclinedError;
+}
