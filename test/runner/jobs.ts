@@ -8,7 +8,7 @@ import { readSources } from './source-files.ts';
 export const foldersByJob = {
   quick: ['src', 'test/engines', 'test/http', 'test/repository', 'test/runner', 'test/strategies', 'test/tidy'],
   core: ['bench', 'console', 'examples', 'simulation', 'test/scenarios', 'test/whole-nodes'],
-  cluster: ['test/client', 'test/conformance', 'test/device', 'test/files', 'test/tanstack'],
+  cluster: ['test/client', 'test/conformance', 'test/device', 'test/files', 'test/socket', 'test/tanstack'],
   processes: ['test/end-to-end'],
   /** These files measure the processor time of a node, and run alone. Work on the other cores can make it five times as long. */
   measurements: ['test/measurements'],

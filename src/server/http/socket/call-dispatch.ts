@@ -5,7 +5,7 @@
 
 import { callSocketProtocol, socketOperationOf } from '../../../core/calls/socket-protocol.ts';
 import { usesLogReplication } from '../../../core/config/strategies.ts';
-import { assert } from '../../../core/errors/errors.ts';
+import { assert, TercetError } from '../../../core/errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import { clientDisconnectedError } from '../exchange/exchange.ts';
 import { countHttpRequest } from '../exchange/http-counters.ts';
@@ -105,6 +105,12 @@ async function leaderNameOf(
   const replication = databases.replication(database);
   const group =
     replication.region !== undefined ? region?.leadership : usesLogReplication(replication) ? cluster : undefined;
-  const leader = await group?.leader(0);
-  return leader?.kind === 'here' ? node.name : leader?.kind === 'there' ? leader.name : undefined;
+  try {
+    const leader = await group?.leader(0);
+    return leader?.kind === 'here' ? node.name : leader?.kind === 'there' ? leader.name : undefined;
+  } catch (error) {
+    // A node that is entering its region has no group.
+    if (error instanceof TercetError) return undefined;
+    throw error;
+  }
 }
