@@ -129,6 +129,19 @@ test('a write whose socket dies silently counts once, or has an unknown outcome 
   expect(onFault.mock.lastCall?.[0].cause.message).toBe('the node is silent');
 });
 
+test('leaves a silent leader for the first address before its socket counts as dead', async () => {
+  const leader = Number(String((await asRoot(cluster.urls[1]!, 'GET /_cluster')).leader).slice(1)) - 1;
+  const relay = await openRelay(cluster.urls[leader]!);
+  const notes = notesAt([cluster.urls[(leader + 1) % 3]!, relay.url], { deadlineMs: 3_600_000 });
+  await untilOnSocket(notes, leader);
+  const { far, near } = relay.sockets[0]!;
+  far.unpipe();
+  await notes.add({ n: 1 });
+  far.pipe(near);
+  await untilOnSocket(notes, leader);
+  expect(relay.sockets).toHaveLength(1);
+});
+
 test('long documents, long results and a crowd of calls overflow to a few requests', async () => {
   const notes = notesAt(cluster.urls[0]!);
   await untilOnSocket(notes, 0);

@@ -3,7 +3,8 @@
  *
  * 1. A call counts as declined only if it has not left, or if the node says that it has not begun it. Any other end of the connection is
  *    a failure whose outcome is unknown.
- * 2. A node that answers neither a call nor a ping for two seconds counts as dead.
+ * 2. A node that answers neither a call nor a ping for two seconds counts as dead. A call that has passed by the client's first
+ *    address gives up after half a second, which is about the time that the cluster takes to replace a frozen leader.
  * 3. Neither the socket nor its timer keeps the process alive. The deadline of an open call does that.
  */
 
@@ -15,8 +16,8 @@ import type { NodeResponse } from '../client/requests/wire.ts';
 
 const { callsMax, drainedCode, messageBytesMax, nodeHeader, offerHeader, separator } = callSocketProtocol;
 /** Silence is counted in ticks of a timer, because a process that was busy or frozen has not listened meanwhile. */
-const watchIntervalMs = 500;
-const silentTicksMax = 4;
+const watchIntervalMs = 125;
+const silentTicksUntil = { ping: 2, suspect: 5, dead: 17 };
 /** Shorter than the time after which proxies and nodes drop an idle connection. */
 const idleMsMax = 30_000;
 
@@ -25,9 +26,11 @@ export interface SocketRequest {
   readonly url: string;
   readonly headers: Readonly<Record<string, string | undefined>>;
   readonly body: string;
+  /** The client's first address is another one. */
+  readonly isRedirected: boolean;
 }
 
-interface OpenCall {
+interface OpenCall extends Pick<SocketRequest, 'isRedirected'> {
   resolve(response: NodeResponse | 'declined'): void;
   reject(error: Error): void;
 }
@@ -45,6 +48,8 @@ export class CallSocket {
   #lastSentId = 0;
   #expectedCalls = 0;
   #silentTicks = 0;
+  /** A distant node gets that much more time. */
+  #handshakeTicks = 0;
   /** By the wall clock, because the monotonic one may stand still while a machine is suspended. */
   #heardAtMs = Date.now();
 
@@ -57,6 +62,7 @@ export class CallSocket {
         this.node = headers[nodeHeader] as string | undefined;
         // A long message on a slow line is a sign of life before it is complete.
         this.#webSocket.once('open', () => socket.on('data', this.#onHeard));
+        this.#handshakeTicks = this.#silentTicks;
         this.#onHeard();
       })
       .on('message', (message: Buffer) => this.#receive(message))
@@ -68,6 +74,10 @@ export class CallSocket {
     return this.#webSocket.readyState === this.#webSocket.OPEN && Date.now() - this.#heardAtMs < idleMsMax;
   }
 
+  get isSuspect(): boolean {
+    return this.#silentTicks >= silentTicksUntil.suspect + this.#handshakeTicks;
+  }
+
   /** Whether the socket has room for a call that will be sent later in this tick. */
   reserve(): boolean {
     if (this.#expectedCalls++ === 0) atEndOfTick(() => (this.#expectedCalls = 0));
@@ -76,7 +86,7 @@ export class CallSocket {
 
   /** Undefined: the call is too long, or too many are open. */
   send(
-    { body, headers, method, url }: SocketRequest,
+    { body, headers, isRedirected, method, url }: SocketRequest,
     attempt: FailoverAttempt,
   ): Promise<NodeResponse | 'declined'> | undefined {
     if (this.#calls.size >= callsMax || body.length > messageBytesMax) return undefined;
@@ -86,7 +96,7 @@ export class CallSocket {
     attempt.onAbort = () => {
       if (this.#calls.has(id)) this.#queue(`[${id}]${separator}`);
     };
-    return new Promise((resolve, reject) => this.#calls.set(id, { resolve, reject }));
+    return new Promise((resolve, reject) => this.#calls.set(id, { isRedirected, resolve, reject }));
   }
 
   #queue(record: string): boolean {
@@ -130,8 +140,13 @@ export class CallSocket {
     const isConnecting = this.#webSocket.readyState === this.#webSocket.CONNECTING;
     if (this.#calls.size === 0 && !isConnecting) {
       if (!this.isOpen) this.#end('drained');
-    } else if (++this.#silentTicks > silentTicksMax) this.#end(new Error('the node is silent'));
-    else if (this.#silentTicks === 1 && !isConnecting) this.#webSocket.ping();
+      return;
+    }
+    if (++this.#silentTicks === silentTicksUntil.ping && !isConnecting) this.#webSocket.ping();
+    if (!this.isSuspect) return;
+    const silence = new Error('the node is silent');
+    if (this.#silentTicks >= silentTicksUntil.dead + this.#handshakeTicks) this.#end(silence);
+    for (const call of this.#calls.values()) if (call.isRedirected) call.reject(asFailedFetch(silence));
   }
 
   #end(cause: Error | 'drained'): void {
@@ -139,12 +154,16 @@ export class CallSocket {
     clearInterval(this.#timer);
     this.#webSocket.terminate();
     for (const [id, call] of this.#calls) {
-      // Invariant 1. The error has the form of a failed `fetch`.
+      // Invariant 1.
       if (cause === 'drained' || id > this.#lastSentId) call.resolve('declined');
-      else call.reject(new TypeError('fetch failed', { cause }));
+      else call.reject(asFailedFetch(cause));
     }
     this.#calls.clear();
   }
+}
+
+function asFailedFetch(cause: Error): TypeError {
+  return new TypeError('fetch failed', { cause });
 }
 
 /** A real `Response` would cost more than all the rest of a call. */

@@ -57,6 +57,7 @@ export class SocketRouter implements CallTransport {
   }
 
   async send(
+    addresses: readonly JsonHttpClient[],
     address: JsonHttpClient,
     request: ClientLibraryRequest,
     prepared: PreparedRequest,
@@ -67,7 +68,13 @@ export class SocketRouter implements CallTransport {
     const operation = operationOf(request);
     if (route && operation && typeof body === 'string' && !attempt.isAborted && !body.includes('"_attachments"')) {
       const { authorization, 'idempotency-key': key, 'tercet-after': after } = headers;
-      const call = { method, url, body, headers: { authorization, 'idempotency-key': key, 'tercet-after': after } };
+      const call = {
+        method,
+        url,
+        body,
+        isRedirected: address !== addresses[0],
+        headers: { authorization, 'idempotency-key': key, 'tercet-after': after },
+      };
       const response = await this.#socketFor(address, route, operation)?.send(call, attempt);
       if (typeof response === 'object') {
         if (response.ok) route.leader = response.headers.get(leaderHeader);
@@ -104,7 +111,10 @@ export class SocketRouter implements CallTransport {
   #leaderOf(addresses: readonly JsonHttpClient[], { cluster, leader }: DatabaseRoute): JsonHttpClient | undefined {
     if (!leader) return undefined;
     const known = addresses.find(({ baseUrl }) => this.#pool.nodeAt(baseUrl) === leader);
-    if (known !== undefined) return this.#pool.socketAt(known.baseUrl)?.cluster === cluster ? known : undefined;
+    if (known !== undefined) {
+      const socket = this.#pool.socketAt(known.baseUrl);
+      return socket?.cluster === cluster && !socket.isSuspect ? known : undefined;
+    }
     for (const { baseUrl } of addresses) if (this.#pool.nodeAt(baseUrl) === undefined) this.#pool.socketAt(baseUrl);
     return undefined;
   }

@@ -12,6 +12,7 @@ export interface CallTransport {
   preferredAddress(addresses: readonly JsonHttpClient[], request: ClientLibraryRequest): JsonHttpClient | undefined;
   /** Makes one attempt, over a socket or by HTTP. */
   send(
+    addresses: readonly JsonHttpClient[],
     address: JsonHttpClient,
     request: ClientLibraryRequest,
     prepared: PreparedRequest,

@@ -129,7 +129,7 @@ export class ClientCallExecutor {
   ): Promise<Answer> {
     const { transport } = this;
     const send: Sender<NodeResponse> = transport
-      ? (address, prepared, attempt) => transport.send(address, request, prepared, attempt)
+      ? (address, prepared, attempt) => transport.send(this.#addresses, address, request, prepared, attempt)
       : byHttp;
     return await requestTextWithFailover(request, await this.#routeOf(request, send), (text, response) => {
       const answer = this.parse<Answer>(text);
