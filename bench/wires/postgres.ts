@@ -54,6 +54,8 @@ async function connected(address: HostAndPort): Promise<AnsweringSocket> {
 async function checked(socket: AnsweringSocket, request: Buffer): Promise<Buffer> {
   const answer = await socket.ask(request);
   if (!hasMessage(answer, errorResponse)) return answer;
+  // A server that is told to stop waits for its connections.
+  socket.close();
   throw new Error(`PostgreSQL answered ${answer.toString('latin1').replaceAll('\0', ' ')}`);
 }
 
