@@ -14,6 +14,7 @@ const measurements: readonly ClusterMeasurement[] = ['put-1', 'put-16', 'put-64'
 export const clusterPeers: readonly ClusterPeer[] = ['etcd-http', 'etcd-grpc', 'redis', 'postgres'];
 export const peerTitles: Readonly<Record<ComparisonBaseline, string>> = {
   'single-leader': 'Tercet with a leader',
+  earlier: 'the earlier build',
   warm: 'Tercet later',
   'single-requests': 'Tercet by single requests',
   couchdb: 'CouchDB',

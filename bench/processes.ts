@@ -19,7 +19,8 @@ function remember(child: ChildProcess): ChildProcess {
 
 /** Ends what still runs; called at the end of the benchmark and when it is interrupted. */
 export function killAll(): void {
-  for (const child of running) child.kill('SIGKILL');
+  // A process with a channel is one of the benchmark's own, and may have to end nodes that it has started.
+  for (const child of running) child.kill(child.connected ? 'SIGTERM' : 'SIGKILL');
 }
 
 process.once('exit', killAll);
@@ -49,12 +50,13 @@ export async function stopProcess(child: ChildProcess): Promise<void> {
 }
 
 /** Starts one of this folder's clients in a process of its own. */
-function startClient(file: string): ChildProcess {
+export function startClient(file: string, nodeFlags: readonly string[] = []): ChildProcess {
   const path = fileURLToPath(new URL(file, import.meta.url));
-  return remember(fork(path, { execArgv: ['--import', 'tsx'], stdio: ['ignore', 'inherit', 'inherit', 'ipc'] }));
+  const execArgv = ['--import', 'tsx', ...nodeFlags];
+  return remember(fork(path, { execArgv, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] }));
 }
 
-function askClient<Result>(child: ChildProcess, job: object): Promise<Result> {
+export function askClient<Result>(child: ChildProcess, job: object): Promise<Result> {
   return new Promise((resolve, reject) => {
     const onExit = (code: number | null) => reject(new Error(`the client ended early with code ${code}`));
     child.once('error', reject).once('exit', onExit);
@@ -145,6 +147,15 @@ export function wholeCpuMicroseconds(pid: number): number | undefined {
     return (Number(userTicks) + Number(systemTicks)) * 10_000;
   } catch {
     return undefined;
+  }
+}
+
+/** The processes that a process has started; none where there is no /proc. */
+export function childPids(pid: number): readonly number[] {
+  try {
+    return readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g)?.map(Number) ?? [];
+  } catch {
+    return [];
   }
 }
 

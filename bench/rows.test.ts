@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type BenchSample, makeRow, median } from './rows.ts';
+import { type BenchSample, makeRow, median, rowsBesideEarlier } from './rows.ts';
 
 const sample = (row: BenchSample['row'], system: BenchSample['system'], value: number): BenchSample => ({
   row,
@@ -37,6 +37,13 @@ describe('a row of the benchmark', () => {
       peer: { way: 'at the leader', median: 200, clientMicroseconds: 9 },
       ratio: 0.5,
     });
+  });
+
+  it('stands once beside an earlier build, with a ratio above one where the present build is better', () => {
+    const ids = ['programs-add-1-mongodb', 'programs-add-1-postgres', 'open', 'rooms-people'] as const;
+    const samplesOf = (value: number) => ids.map((id) => sample(id, 'tercet', value));
+    const rows = ids.map((id) => makeRow(id, samplesOf(6), true));
+    expect(rowsBesideEarlier(rows, samplesOf(3)).map(({ ratio }) => ratio)).toEqual([2, 0.5, 2]);
   });
 
   it('shows a ratio above one where Tercet takes less time', () => {

@@ -7,6 +7,7 @@ import { type DeliveryRowId, deliveryRows } from './delivery/rows.ts';
 import { type DeviceQueryRowId, deviceQueryRows } from './device-queries/rows.ts';
 import { deviceRows } from './device-rows.ts';
 import { peopleRows } from './people-rows.ts';
+import { type ProgramRowId, programRows } from './programs/rows.ts';
 import { type QueryRowId, queryRows } from './query-rows.ts';
 import { type QuorumRowId, quorumRows } from './quorum-rows.ts';
 import { type RegionRowId, regionRows } from './region-rows.ts';
@@ -15,6 +16,7 @@ import { sharingRows } from './sharing-rows.ts';
 import { type ThreeNodesRowId, threeNodesRows } from './three-nodes/rows.ts';
 
 export type MeasurementUnit =
+  | 'calls/s'
   | 'documents/s'
   | 'requests/s'
   | 'rows/s'
@@ -134,6 +136,7 @@ export type RowId =
   | ClusterRowId
   | DeliveryRowId
   | DeviceQueryRowId
+  | ProgramRowId
   | QuorumRowId
   | QueryRowId
   | RegionRowId
@@ -148,6 +151,7 @@ export type ComparisonBaseline =
   | 'single-leader'
   | 'couchdb'
   | 'warm'
+  | 'earlier'
   | 'single-requests'
   | 'array'
   | 'dexie'
@@ -205,11 +209,16 @@ function summarize(samples: readonly BenchSample[], unit: MeasurementUnit): Samp
       ...Object.fromEntries(medians),
     };
   });
-  return summaries.sort((a, b) => a.median - b.median).at(isRate(unit) ? -1 : 0);
+  return summaries.sort((a, b) => a.median - b.median).at(isMoreBetter(unit) ? -1 : 0);
 }
 
-function isRate(unit: MeasurementUnit): boolean {
-  return unit.endsWith('/s');
+function isMoreBetter(unit: MeasurementUnit): boolean {
+  return unit.endsWith('/s') || unit === 'people';
+}
+
+function ratioOf(unit: MeasurementUnit, { peer, tercet }: Pick<BenchResultRow, 'peer' | 'tercet'>) {
+  if (!tercet?.median || !peer) return {};
+  return { ratio: isMoreBetter(unit) ? tercet.median / peer.median : peer.median / tercet.median };
 }
 
 function definitionOf(id: RowId): RowDefinition {
@@ -218,6 +227,7 @@ function definitionOf(id: RowId): RowDefinition {
     clusterRows.get(id as ClusterRowId) ??
     deliveryRows.get(id as DeliveryRowId) ??
     deviceQueryRows.get(id as DeviceQueryRowId) ??
+    programRows.get(id as ProgramRowId) ??
     quorumRows.get(id as QuorumRowId) ??
     threeNodesRows.get(id as ThreeNodesRowId) ??
     queryRows.get(id as QueryRowId) ??
@@ -244,16 +254,23 @@ export function makeRow(id: RowId, samples: readonly BenchSample[], fullSize: bo
     );
   const tercet = of('tercet');
   const peer = of(definition.beside ?? 'pouchdb-server');
-  const quotient = tercet && peer && tercet.median !== 0 ? tercet.median / peer.median : undefined;
-  const ratio = quotient === undefined || isRate(definition.unit) ? quotient : 1 / quotient;
-  const row: BenchResultRow = {
-    id,
-    ...definition,
-    ...(tercet ? { tercet } : {}),
-    ...(peer ? { peer } : {}),
-    ...(ratio === undefined ? {} : { ratio }),
-  };
+  const sides = { ...(tercet && { tercet }), ...(peer && { peer }) };
+  const row: BenchResultRow = { id, ...definition, ...sides, ...ratioOf(definition.unit, sides) };
   return definition.target ? { ...row, verdict: judge(row, definition.target, fullSize) } : row;
+}
+
+/** Puts an earlier build in the place of the other systems. A figure that has a row for each of them keeps one row. */
+export function rowsBesideEarlier(
+  rows: readonly BenchResultRow[],
+  earlierSamples: readonly BenchSample[],
+): BenchResultRow[] {
+  return rows.flatMap(({ id, tercet, title, unit }, at) => {
+    const above = rows[at - 1];
+    if (!tercet || (title === above?.title && tercet.median === above.tercet?.median)) return [];
+    const peer = makeRow(id, earlierSamples, false).tercet;
+    const sides = { tercet, ...(peer && { peer }) };
+    return [{ id, title, unit, beside: 'earlier', ...sides, ...ratioOf(unit, sides) }];
+  });
 }
 
 function judge({ tercet, ratio, couchdbStated }: BenchResultRow, target: PerformanceTarget, fullSize: boolean) {

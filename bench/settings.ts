@@ -1,11 +1,14 @@
 import { parseArgs } from 'node:util';
 import { clusterPeers } from './cluster-rows.ts';
 import { type BenchStrategy, benchStrategies } from './clusters/tercet.ts';
+import { allWorks, type Work } from './programs/works.ts';
 
 export interface BenchSettings {
   /** Names of the parts to run. */
   readonly parts: readonly string[];
   readonly systems: readonly string[];
+  /** The commit whose build is measured in the place of the other systems. */
+  readonly against: string | undefined;
   readonly rounds: number;
   readonly secondsPerMeasurement: number;
   readonly warmUpSeconds: number;
@@ -28,6 +31,14 @@ export interface BenchSettings {
     readonly leadInSeconds: number;
     readonly seconds: number;
   };
+  /** Of the part programs: the orders at the start, the calls of each work before all turns, and the times of a turn. */
+  readonly programs: {
+    readonly orders: number;
+    readonly warmUpCalls: number;
+    readonly leadInSeconds: number;
+    readonly seconds: number;
+  };
+  readonly works: readonly Work[];
   /** Of the part delivery: the edits at each server before all groups, and those of a timed group before and in each round. */
   readonly delivery: { readonly warmUpEdits: number; readonly leadInEdits: number; readonly timedEdits: number };
   /** Queried in Chromium. */
@@ -74,6 +85,7 @@ export const fullSizes = {
   groupDocuments: 10_000,
   groupWarmUpSeconds: 30,
   turns: { warmUpSeconds: 6, leadInSeconds: 0.5, seconds: 1.5 },
+  programs: { orders: 20_000, warmUpCalls: 2_000, leadInSeconds: 0.1, seconds: 0.7 },
   delivery: { warmUpEdits: 2_000, leadInEdits: 30, timedEdits: 30 },
   cards: 50_000,
   rooms: { seconds: 5, countMax: 1_500 },
@@ -102,6 +114,7 @@ const quick: typeof fullSizes = {
   groupDocuments: 2_000,
   groupWarmUpSeconds: 1,
   turns: { warmUpSeconds: 1, leadInSeconds: 0.25, seconds: 0.5 },
+  programs: { orders: 2_000, warmUpCalls: 50, leadInSeconds: 0.02, seconds: 0.2 },
   delivery: { warmUpEdits: 100, leadInEdits: 3, timedEdits: 10 },
   cards: 5_000,
   rooms: { seconds: 2, countMax: 80 },
@@ -116,9 +129,9 @@ const quick: typeof fullSizes = {
   fullSize: false,
 };
 
+const ownSystems = ['tercet', 'tercet-client'];
 const systems = [
-  'tercet',
-  'tercet-client',
+  ...ownSystems,
   'pouchdb-server',
   'couchdb',
   'mongodb',
@@ -132,6 +145,8 @@ export const usage = `npm run bench -- [options]
   --quick            small and short: shows that everything works, proves no target
   --only a,b         only these parts
   --systems a,b      only these of ${systems.join(', ')}
+  --against COMMIT   compare with the nodes and clients of that commit, in turns, and with no other system
+  --works a,b        of the part programs: only these of ${allWorks.join(', ')}
   --rounds N         rounds per measurement; the median counts
   --documents N      of the part growth: a multiple of 5000 (default ${fullSizes.grownDocuments})
   --strategy a,b     of ${benchStrategies.join(', ')}: people and rooms take the first,
@@ -150,6 +165,8 @@ export function readSettings(parameters: readonly string[], partNames: readonly 
       quick: { type: 'boolean', default: false },
       only: { type: 'string' },
       systems: { type: 'string' },
+      against: { type: 'string' },
+      works: { type: 'string' },
       rounds: { type: 'string' },
       documents: { type: 'string' },
       strategy: { type: 'string' },
@@ -169,15 +186,19 @@ export function readSettings(parameters: readonly string[], partNames: readonly 
   const agedSizes = [...new Set(values.sizes?.split(',').map(Number) ?? size.agedSizes)].sort((a, b) => a - b);
   if (!agedSizes.every((each) => each > 0 && each % 100 === 0)) throw new Error('--sizes wants multiples of 100');
   const strategies = choose('--strategy', values.strategy, benchStrategies);
+  const { against } = values;
+  if (against !== undefined && values.profile !== undefined) throw new Error('choose either --against or --profile');
   return {
     ...size,
+    against,
+    works: choose('--works', values.works, allWorks),
     agedSizes,
     strategies,
     grownDocuments,
     fullSize: size.fullSize && values.profile === undefined,
     rounds,
     parts: choose('--only', values.only, partNames),
-    systems: choose('--systems', values.systems, systems),
+    systems: choose('--systems', values.systems, against === undefined ? systems : ownSystems),
     peopleStrategy: strategies[0]!,
     directory: values.data,
     writeResults: !values['no-results'] && values.profile === undefined,

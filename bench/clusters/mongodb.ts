@@ -7,12 +7,12 @@ import { type ClusterSystem, local, type ProgramLaunchOptions, startAll, version
 
 const setName = 'bench';
 
-export function mongoReplicaSet(): ClusterSystem {
+export function mongoReplicaSet(client = 'on raw sockets'): ClusterSystem {
   const version = versionOf('mongod', ['--version']).replace('db version v', '');
   return {
     name: 'mongodb',
     protocol: 'mongodb',
-    description: `MongoDB ${version}, a replica set of three, w: majority and j: true, on raw sockets`,
+    description: `MongoDB ${version}, a replica set of three, w: majority and j: true, ${client}`,
     start: async (directory) => {
       const addresses: HostAndPort[] = [];
       const programs: ProgramLaunchOptions[] = [];

@@ -3,27 +3,27 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { chmod, chown, mkdir } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { delimiter, dirname, join } from 'node:path';
 import { freePort } from '../processes.ts';
 import { benchUser, openPostgresWire, preparePostgres } from '../wires/postgres.ts';
 import { type ClusterSystem, local, type ProgramLaunchOptions, startAll, versionOf } from './cluster.ts';
 
+/** Debian does not put them on the path. */
 const debianPrograms = '/usr/lib/postgresql/15/bin';
 
 type Owner = { readonly uid: number; readonly gid: number } | undefined;
 
-export function postgresPair(): ClusterSystem {
-  const home = existsSync(debianPrograms) ? debianPrograms : '';
+export function postgresCluster(client = 'on raw sockets'): ClusterSystem {
+  const home = process.env.PATH?.split(delimiter).find((path) => existsSync(join(path, 'postgres'))) ?? debianPrograms;
   const version = versionOf(join(home, 'postgres'), ['--version']);
   const owner = ownerOf();
   return {
     name: 'postgres',
     protocol: 'postgres',
-    description: `${version}, one synchronous standby, prepared INSERT and SELECT; reads from the leader`,
+    description: `${version}, two standbys of which one confirms each commit, prepared statements ${client}; reads from the leader`,
     start: async (directory) => {
       await openTo(owner, directory);
       const leader = { port: await freePort(), data: join(directory, 'leader') };
-      const standby = { port: await freePort(), data: join(directory, 'standby') };
       run(join(home, 'initdb'), ['-A', 'trust', '-U', benchUser, '-D', leader.data], owner);
       const program = ({ port, data }: typeof leader, extra: readonly string[]): ProgramLaunchOptions => ({
         command: join(home, 'postgres'),
@@ -32,19 +32,24 @@ export function postgresPair(): ClusterSystem {
         ...owner,
       });
       const first = await startAll([program(leader, settings(synchronous))], () => isReady(leader.port));
-      const target = ['-h', '127.0.0.1', '-p', String(leader.port), '-U', benchUser, '-D', standby.data];
-      run(join(home, 'pg_basebackup'), ['-R', '-X', 'stream', '-c', 'fast', ...target], owner);
-      const second = await startAll([program(standby, [])], () => isReady(standby.port));
-      // The table is there once the standby has confirmed it.
+      const target = ['-h', '127.0.0.1', '-p', String(leader.port), '-U', benchUser];
+      const standbys: (typeof first)[] = [];
+      for (const name of ['standby1', 'standby2']) {
+        const standby = { port: await freePort(), data: join(directory, name) };
+        run(join(home, 'pg_basebackup'), ['-R', '-X', 'stream', '-c', 'fast', ...target, '-D', standby.data], owner);
+        standbys.push(await startAll([program(standby, [])], () => isReady(standby.port)));
+      }
+      // The table is there once a standby has confirmed it.
       await preparePostgres(local(leader.port));
-      const stop = () => second.stop().then(first.stop);
-      return { addresses: [local(leader.port)], leader: local(leader.port), pids: first.pids, stop };
+      const stop = () => Promise.all(standbys.map((standby) => standby.stop())).then(first.stop);
+      const pids = [first, ...standbys].flatMap((server) => server.pids);
+      return { addresses: [local(leader.port)], leader: local(leader.port), pids, stop };
     },
   };
 }
 
 const common = { listen_addresses: '127.0.0.1', unix_socket_directories: '', max_connections: '300' };
-const synchronous = { synchronous_standby_names: '*', synchronous_commit: 'on' };
+const synchronous = { synchronous_standby_names: 'ANY 1 (*)', synchronous_commit: 'on' };
 
 function settings(values: Readonly<Record<string, string>>): string[] {
   return Object.entries(values).flatMap(([name, value]) => ['-c', `${name}=${value}`]);

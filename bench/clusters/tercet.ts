@@ -75,7 +75,7 @@ export function programOf(
   profileDirectory?: string,
 ): ProgramLaunchOptions {
   const program = tercetCommand(serveFlags(member, members, directory), directory);
-  return { ...program, parameters: [...profiling(profileDirectory, member), ...program.parameters] };
+  return { ...program, parameters: [...profilingFlags(profileDirectory, member.name), ...program.parameters] };
 }
 
 /** @throws Error when there is no build to run */
@@ -84,7 +84,7 @@ export function tercetCommand(argv: readonly string[], directory: string): Progr
   return { command: process.execPath, parameters: [main, ...argv], directory };
 }
 
-function profiling(directory: string | undefined, { name }: BenchClusterMember): readonly string[] {
+export function profilingFlags(directory: string | undefined, name: string): readonly string[] {
   if (directory === undefined) return [];
   return ['--cpu-prof', '--cpu-prof-dir', resolve(directory), '--cpu-prof-name', `${name}.cpuprofile`];
 }

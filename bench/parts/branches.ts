@@ -55,7 +55,6 @@ async function measure(
 }
 
 export const branches: BenchPart = {
-  name: 'branches',
   rows: ['branches-load', 'branches-update', 'branches-read'],
   // pouchdb-server takes minutes for each update of such a document, so it is not waited for.
   run: (context) => {

@@ -14,7 +14,6 @@ async function withStore(measure: (store: S3Mock) => Promise<CapacityFigures>): 
 }
 
 export const capacity: BenchPart = {
-  name: 'capacity',
   rows: Object.keys(capacityRows) as RowId[],
   run: async (context) => {
     const { settings, systems } = context;
@@ -32,7 +31,7 @@ export const capacity: BenchPart = {
     };
     const figures: CapacityFigures = {};
     for (const [what, measure] of Object.entries(steps)) {
-      context.progress(`capacity: ${what}`);
+      await context.turn(`capacity: ${what}`);
       try {
         Object.assign(figures, await inDirectory(context, measure));
       } catch (error) {

@@ -85,7 +85,7 @@ function warmUp({ settings }: BenchPartContext, servers: Servers): Promise<unkno
   return Promise.all(Array.from({ length: warmUpGroups }, run));
 }
 
-function measure({ progress, settings }: BenchPartContext, servers: Servers, scenario: DeliveryScenario) {
+function measure({ progress, settings, turn }: BenchPartContext, servers: Servers, scenario: DeliveryScenario) {
   const { leadInEdits, timedEdits } = settings.delivery;
   const [rounds, edits] = scenario.isTimed ? [settings.rounds, timedEdits] : [1, 10];
   return withGroups(servers, scenario, async (groups) => {
@@ -93,6 +93,7 @@ function measure({ progress, settings }: BenchPartContext, servers: Servers, sce
     for (const [, group] of groups) await group.run({ edits: scenario.isTimed ? leadInEdits : 3, intervalMs: 0 });
     await pause(calmMs);
     for (let round = 1; round <= rounds; round++) {
+      await turn(`delivery: round ${round} of ${rounds}`);
       for (const [system, group] of round % 2 === 1 ? groups : groups.toReversed()) {
         const figures = await group.run({ edits, intervalMs: intervalMs + 4 * scenario.delayMs });
         const told = Object.entries(scenario.measurements).map(([figure, measurement]) => {
@@ -100,7 +101,7 @@ function measure({ progress, settings }: BenchPartContext, servers: Servers, sce
           samples.push(...deliverySamples(scenario, measurement, system, value));
           return `${measurement.id} ${Math.round(value)}`;
         });
-        progress(`delivery: ${system}, round ${round} of ${rounds}: ${told.join(', ')}`);
+        progress(`delivery: ${system}: ${told.join(', ')}`);
       }
     }
     return samples;
@@ -129,7 +130,6 @@ function measureAll(context: BenchPartContext, servers: Servers): Promise<BenchS
 }
 
 export const delivery: BenchPart = {
-  name: 'delivery',
   rows: [...deliveryRows.keys()],
   run: (context) =>
     inDirectory(context, async (directory) => {

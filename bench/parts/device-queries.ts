@@ -41,7 +41,7 @@ async function measure(context: BenchPartContext, page: Page, url: string): Prom
   const systems: DeviceQuerySystem[] = dexie ? ['tercet', 'dexie', 'array'] : ['tercet', 'array'];
   const content = pageBundle("export * from './bench/device-queries/page.ts';", { globalName: 'bench', minify: true });
   async function inNewPage(work: 'fill' | 'measure', system: DeviceQuerySystem) {
-    context.progress(`queries in Chromium: ${work} ${system}`);
+    await context.turn(`queries in Chromium: ${work} ${system}`);
     // The node's root leads a browser to the console, which allows no other scripts.
     await page.goto(`${url}/_up`);
     if (dexie) await page.addScriptTag({ path: dexie });
@@ -59,7 +59,6 @@ async function measure(context: BenchPartContext, page: Page, url: string): Prom
 }
 
 export const deviceQueries: BenchPart = {
-  name: 'device-queries',
   rows: [...deviceQueryRows.keys()],
   async run(context) {
     const tercet = context.systems.find(({ name }) => name === 'tercet');

@@ -64,7 +64,7 @@ async function measureRounds(context: BenchPartContext, node: RunningNode): Prom
   const samples: BenchSample[] = [];
   // PouchDB takes half a minute, so it has one round, between those of Tercet.
   for (const system of Array<'tercet' | 'pouchdb'>(rounds).fill('tercet').toSpliced(1, 0, 'pouchdb')) {
-    context.progress(`replica in Chromium: ${system}`);
+    await context.turn(`replica in Chromium: ${system}`);
     await inDirectory(context, async (directory) => {
       const browser = await launchProfile(directory);
       const values = await measure(browser.pages()[0]!, system, node.url, syncDocuments).finally(() => browser.close());
@@ -75,7 +75,6 @@ async function measureRounds(context: BenchPartContext, node: RunningNode): Prom
 }
 
 export const device: BenchPart = {
-  name: 'device',
   rows,
   async run(context) {
     const tercet = context.systems.find(({ name }) => name === 'tercet');

@@ -83,7 +83,6 @@ async function measure({ progress, settings }: BenchPartContext, directory: stri
 }
 
 export const growth: BenchPart = {
-  name: 'growth',
   rows: ['growth-rate', 'growth-first', 'growth-last', 'growth-fill', 'growth-fill-cpu'],
   run: async (context) => {
     if (!context.settings.systems.includes('tercet')) return [];

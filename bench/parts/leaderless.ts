@@ -67,11 +67,11 @@ function sampleOf(row: QuorumRowId, system: ClusterName, result: LoadResult): Be
 }
 
 async function run(context: BenchPartContext): Promise<readonly BenchSample[]> {
-  const { settings, progress, problem } = context;
+  const { settings, problem } = context;
   const systems = findClusters(context);
   const samples: BenchSample[] = [];
   const attempt = async (what: string, measure: () => Promise<void>) => {
-    progress(`leaderless: ${what}`);
+    await context.turn(`leaderless: ${what}`);
     await measure().catch((error: Error) => problem(`leaderless, ${what}: ${error.message}`));
   };
   for (let round = 1; round <= settings.rounds; round++) {
@@ -111,4 +111,4 @@ async function onCluster(
   }
 }
 
-export const leaderless: BenchPart = { name: 'leaderless', rows: [...quorumRows.keys()], run };
+export const leaderless: BenchPart = { rows: [...quorumRows.keys()], run };

@@ -121,13 +121,12 @@ async function measure(server: LiveServer): Promise<readonly BenchSample[]> {
 }
 
 export const liveEditing: BenchPart = {
-  name: 'live-editing',
   rows: ['live-near', 'live-far', 'live-rate', 'live-memory'],
   run: async (context) => {
     const samples: BenchSample[] = [];
     context.describe(hocuspocusDescription);
     for (let round = 1; round <= context.settings.rounds; round++) {
-      context.progress(`live editing, round ${round} of ${context.settings.rounds}`);
+      await context.turn(`live editing, round ${round} of ${context.settings.rounds}`);
       samples.push(...(await withTercet(context, measure)), ...(await withHocuspocus(measure)));
     }
     return samples;

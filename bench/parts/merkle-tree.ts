@@ -81,7 +81,7 @@ class MeasuredNode {
 async function measureCost(context: BenchPartContext): Promise<BenchSample[]> {
   const samples: BenchSample[] = [];
   for (let round = 1; round <= context.settings.rounds; round++) {
-    context.progress(`hash-tree: PUT with and without, round ${round} of ${context.settings.rounds}`);
+    await context.turn(`hash-tree: PUT with and without, round ${round} of ${context.settings.rounds}`);
     const start = async (kind: Kind, directory: string) =>
       new MeasuredNode(context.settings, { port: await freePort(), directory, kind });
     await inDirectory(context, (plainDirectory) =>
@@ -159,7 +159,6 @@ async function measureRoot(context: BenchPartContext, directory: string): Promis
 }
 
 export const merkleTree: BenchPart = {
-  name: 'hash-tree',
   rows: [
     ...(['tree-put-without', 'tree-put', 'tree-cost'] as const),
     ...(['tree-cpu-without', 'tree-cpu', 'tree-cpu-cost', 'tree-root'] as const),

@@ -76,7 +76,6 @@ async function measureReading(system: MeasuredSystem, directory: string): Promis
 }
 
 export const million: BenchPart = {
-  name: 'million',
   rows: ['load-million', 'memory-loaded', 'memory-peak', 'disk-loaded', 'open', 'memory-opened', 'memory-read'],
   run: async (context) => {
     const samples: BenchSample[] = [];
@@ -86,7 +85,7 @@ export const million: BenchPart = {
         await inDirectory(context, async (directory) => {
           samples.push(...(await measureLoaded(context, system, directory)));
           for (let round = 1; round <= Math.max(3, context.settings.rounds); round++) {
-            context.progress(`million: ${system.name} opens them, round ${round}`);
+            await context.turn(`million: ${system.name} opens them, round ${round}`);
             samples.push(...(await measureOpening(system, directory)));
           }
           // pouchdb-server builds the whole answer in memory, which a million documents do not fit into.

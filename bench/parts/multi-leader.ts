@@ -58,7 +58,7 @@ async function run(context: BenchPartContext): Promise<readonly BenchSample[]> {
   const samples: BenchSample[] = [];
   for (let round = 1; round <= rounds; round++) {
     for (const system of round % 2 === 1 ? systems : systems.toReversed()) {
-      context.progress(`multi-leader: ${system.name}, round ${round} of ${rounds}`);
+      await context.turn(`multi-leader: ${system.name}, round ${round} of ${rounds}`);
       await inDirectory(context, async (directory) => {
         const cluster = await system.start(directory);
         samples.push(await measure(context, system, cluster).finally(() => cluster.stop()));
@@ -68,4 +68,4 @@ async function run(context: BenchPartContext): Promise<readonly BenchSample[]> {
   return samples;
 }
 
-export const multiLeader: BenchPart = { name: 'multi-leader', rows: ['multi-leader-put'], run };
+export const multiLeader: BenchPart = { rows: ['multi-leader-put'], run };

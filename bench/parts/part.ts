@@ -14,6 +14,8 @@ export interface BenchPartContext {
   readonly directory: string;
   /** Tells whoever waits what goes on. */
   readonly progress: (text: string) => void;
+  /** The same before a measurement. With `--against`, the other build has its turn first. */
+  readonly turn: (text: string) => Promise<void>;
   /** Says how a system was run, or why not, for the report. */
   readonly describe: (text: string) => void;
   /** Notes something that went wrong without ending the benchmark. */
@@ -21,7 +23,6 @@ export interface BenchPartContext {
 }
 
 export interface BenchPart {
-  readonly name: string;
   /** Undefined where the settings decide them: the report then has the rows of the part's samples. */
   readonly rows?: readonly RowId[] | undefined;
   readonly run: (context: BenchPartContext) => Promise<readonly BenchSample[]>;
@@ -93,7 +94,7 @@ export async function inRounds(
   for (let round = 1; round <= context.settings.rounds; round++) {
     const order = round % 2 === 1 ? context.systems : context.systems.toReversed();
     for (const system of order) {
-      context.progress(`${what}: ${system.name}, round ${round} of ${context.settings.rounds}`);
+      await context.turn(`${what}: ${system.name}, round ${round} of ${context.settings.rounds}`);
       const measureFresh = (directory: string) =>
         whileRunning(system, directory, async (node) => {
           await createDatabase(node);

@@ -135,7 +135,6 @@ async function measure({ progress, settings }: BenchPartContext, host: Host, not
 }
 
 export const people: BenchPart = {
-  name: 'people',
   rows: Object.keys(peopleRows) as PeopleRowId[],
   run: async (context) => {
     const { peopleStrategy, rounds } = context.settings;
@@ -145,7 +144,7 @@ export const people: BenchPart = {
     for (let round = 1; round <= rounds; round++) {
       for (const system of systems) {
         const { name } = system;
-        context.progress(`people: ${name}, round ${round} of ${rounds}`);
+        await context.turn(`people: ${name}, round ${round} of ${rounds}`);
         await inDirectory(context, async (directory) => {
           const host = name === 'tercet' ? await tercetHost(context, directory) : couchdbHost(system, directory);
           await measure(context, host, (row, value) => samples.push({ row, system: name, value }));

@@ -88,7 +88,6 @@ function samplesOf(
 }
 
 export const queries: BenchPart = {
-  name: 'queries',
   rows: [...queryRows.keys()],
   run: (context) => {
     // pouchdb-server does not finish an index of the full size before the request for it times out.

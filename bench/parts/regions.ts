@@ -142,14 +142,13 @@ async function measure(context: BenchPartContext, beside: MeasuredSystem | undef
 }
 
 export const regions: BenchPart = {
-  name: 'regions',
   rows: [...regionRows.keys()].filter((row) => row.startsWith('region-')),
   run: async (context) => {
     if (!context.settings.systems.includes('tercet')) return [];
     const [beside] = preparedCouchdb(context);
     const samples: BenchSample[] = [];
     for (let round = 1; round <= context.settings.rounds; round++) {
-      context.progress(`regions: round ${round} of ${context.settings.rounds}`);
+      await context.turn(`regions: round ${round} of ${context.settings.rounds}`);
       samples.push(...(await measure(context, beside)));
     }
     return samples;

@@ -24,7 +24,6 @@ async function pullOnce(context: BenchPartContext, system: MeasuredSystem, sourc
 }
 
 export const replicate: BenchPart = {
-  name: 'replicate',
   rows: ['replicate-time', 'replicate-rate'],
   run: async (context) => {
     const system = context.systems.find(({ name }) => name === 'tercet');
@@ -36,7 +35,7 @@ export const replicate: BenchPart = {
         await createDatabase(source);
         await loadDocuments(source, 'd', context.settings.replicatedDocuments);
         for (let round = 1; round <= context.settings.rounds; round++) {
-          context.progress(`replicate: round ${round} of ${context.settings.rounds}`);
+          await context.turn(`replicate: round ${round} of ${context.settings.rounds}`);
           samples.push(...(await pullOnce(context, system, source.url)));
         }
       }),

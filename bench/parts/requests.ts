@@ -51,7 +51,6 @@ function requestsPart(
   rows: readonly RowId[],
 ): BenchPart {
   return {
-    name,
     rows,
     run: (context) =>
       inRounds(context, name, async (node, system) => {

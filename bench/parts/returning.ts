@@ -265,7 +265,6 @@ async function measure(context: BenchPartContext, strategy: BenchStrategy, sampl
 }
 
 export const returning: BenchPart = {
-  name: 'returning',
   run: async (context) => {
     if (!context.settings.systems.includes('tercet')) return [];
     context.describe(`a returning node among three, under ${steadyWritesPerSecond} writes a second, once`);

@@ -75,7 +75,6 @@ async function search(context: BenchPartContext, rooms: Rooms, pids: readonly nu
 }
 
 export const rooms: BenchPart = {
-  name: 'rooms',
   rows: Object.keys(roomRows) as RoomRowId[],
   async run(context) {
     const { peopleStrategy, profileDirectory, systems } = context.settings;

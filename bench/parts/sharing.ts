@@ -155,7 +155,6 @@ async function measure(context: BenchPartContext, node: RunningNode, note: Note)
 }
 
 export const sharing: BenchPart = {
-  name: 'sharing',
   rows: Object.keys(sharingRows) as SharingRowId[],
   run: (context) =>
     inDirectory(context, async (directory) => {

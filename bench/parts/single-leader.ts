@@ -14,7 +14,7 @@ import {
 } from '../cluster-rows.ts';
 import type { ClusterSystem, RunningCluster } from '../clusters/cluster.ts';
 import { etcdByGateway, etcdByGrpc } from '../clusters/etcd.ts';
-import { postgresPair } from '../clusters/postgres.ts';
+import { postgresCluster } from '../clusters/postgres.ts';
 import { redisPair } from '../clusters/redis.ts';
 import { tercetCluster } from '../clusters/tercet.ts';
 import { warmUp } from '../clusters/warm-up.ts';
@@ -31,7 +31,7 @@ const unlimited = Number.MAX_SAFE_INTEGER;
 function findClusters(context: BenchPartContext): ClusterSystem[] {
   const known: Readonly<Record<'tercet' | ClusterPeer, () => ClusterSystem>> = {
     tercet: () => tercetCluster(context.settings.profileDirectory, 'single-leader'),
-    ...{ 'etcd-http': etcdByGateway, 'etcd-grpc': etcdByGrpc, redis: redisPair, postgres: postgresPair },
+    ...{ 'etcd-http': etcdByGateway, 'etcd-grpc': etcdByGrpc, redis: redisPair, postgres: postgresCluster },
   };
   return preparedClusters(context, Object.entries(known));
 }
@@ -81,12 +81,12 @@ function samplesOf(system: 'tercet' | ClusterPeer, measurement: ClusterMeasureme
 }
 
 async function run(context: BenchPartContext): Promise<readonly BenchSample[]> {
-  const { settings, directory, progress, problem } = context;
+  const { settings, directory, problem } = context;
   const systems = findClusters(context);
   const samples: BenchSample[] = [];
   for (let round = 1; round <= settings.rounds; round++) {
     for (const system of round % 2 === 1 ? systems : systems.toReversed()) {
-      progress(`single-leader: ${system.name}, round ${round} of ${settings.rounds}`);
+      await context.turn(`single-leader: ${system.name}, round ${round} of ${settings.rounds}`);
       const data = await mkdtemp(join(directory, 'cluster-'));
       try {
         const cluster = await system.start(data);
@@ -106,4 +106,4 @@ async function run(context: BenchPartContext): Promise<readonly BenchSample[]> {
   return samples;
 }
 
-export const singleLeader: BenchPart = { name: 'single-leader', rows: [...clusterRows.keys()], run };
+export const singleLeader: BenchPart = { rows: [...clusterRows.keys()], run };

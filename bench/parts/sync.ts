@@ -26,7 +26,6 @@ async function pulls(context: BenchPartContext): Promise<readonly BenchSample[]>
 }
 
 export const sync: BenchPart = {
-  name: 'sync',
   rows: ['push', 'pull'],
   run: async (context) => [...(await pushes(context)), ...(await pulls(context))],
 };

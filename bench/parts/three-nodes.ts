@@ -122,7 +122,7 @@ async function* measureRates(
     for (const measurement of round % 2 === 1 ? measurements : measurements.toReversed()) {
       const cluster = running.get(measurement[1]);
       if (cluster === undefined || (measurement[2] === 'etcd-npm' && !hasNpmClient)) continue;
-      progress(`three-nodes: ${measurement.join(', ')}, round ${round} of ${settings.rounds}`);
+      await context.turn(`three-nodes: ${measurement.join(', ')}, round ${round} of ${settings.rounds}`);
       yield measureRate(context, cluster, measurement, round).catch((error: Error) => {
         context.problem(`three-nodes, ${measurement.join(', ')}: ${error.message}`);
         return [];
@@ -165,14 +165,14 @@ async function* whileAllRun(
 }
 
 async function* measureGaps(context: BenchPartContext): AsyncIterable<BenchSample[]> {
-  const { progress, settings } = context;
+  const { settings } = context;
   for (const system of preparedClusters(context, [known['single-leader'], ['etcd-http', etcdByGateway]]))
     for (const [figure, signal] of [
       ['gap-killed', 'SIGKILL'],
       ['gap-silent', 'SIGSTOP'],
     ] as const)
       for (let round = 1; round <= settings.rounds; round++) {
-        progress(`failover: ${figure}, ${system.name}, round ${round} of ${settings.rounds}`);
+        await context.turn(`failover: ${figure}, ${system.name}, round ${round} of ${settings.rounds}`);
         yield inDirectory(context, async (directory) => {
           const cluster = await system.start(directory);
           const value = await gapMs(cluster, system.protocol, signal).finally(cluster.stop);
@@ -192,7 +192,7 @@ function partOf(name: string, rows: BenchPart['rows'], measure: typeof measureGa
     }
     return samples;
   }
-  return { name, rows, run };
+  return { rows, run };
 }
 
 export const threeNodes = partOf('three-nodes', rowsIn('requests/s'), (context) =>

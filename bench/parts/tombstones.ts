@@ -123,7 +123,6 @@ async function measure(context: BenchPartContext, strategy: BenchStrategy, direc
 }
 
 export const tombstones: BenchPart = {
-  name: 'tombstones',
   run: async (context) => {
     if (!context.settings.systems.includes('tercet')) return [];
     context.describe(`deleted documents between ${liveDocuments} live ones, on three nodes`);

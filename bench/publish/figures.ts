@@ -21,6 +21,7 @@ function faultOf(runs: readonly BenchReport[]): string | undefined {
   for (const { commit, settings } of runs) {
     const name = `The run of ${settings.parts.join(', ')}`;
     if (commit.modified) return `${name} measured uncommitted changes of src/.`;
+    if (settings.against !== undefined) return `${name} was made with --against.`;
     if (!settings.fullSize) return `${name} was made with --quick.`;
   }
   const ids = runs.flatMap(({ rows }) => rows.filter(({ tercet }) => tercet).map(({ id }) => id));

@@ -30,6 +30,7 @@ describe('runs that cannot be published together', () => {
     [{ commit: { ...first.commit, modified: true } }, 'uncommitted changes'],
     [{ machine: { ...first.machine, cores: 96 } }, 'one machine'],
     [{ settings: { ...second.settings, fullSize: false } }, '--quick'],
+    [{ settings: { ...second.settings, against: 'HEAD~1' } }, '--against'],
     [{ rows: first.rows }, 'Two runs have measured'],
   ])('are refused with the cause: %#', (change, cause) => {
     expect(() => new Figures([first, { ...second, ...change }])).toThrow(cause);

@@ -2,6 +2,8 @@
 
 import type { DatabaseCountFigure, TombstoneFigure } from '../aging-rows.ts';
 import { benchStrategies } from '../clusters/tercet.ts';
+import { manyCallers, programMeasurements, programRowsOf } from '../programs/rows.ts';
+import { workTitles } from '../programs/works.ts';
 import type { RowId } from '../rows.ts';
 import { type Figures, formatFigure } from './figures.ts';
 
@@ -89,6 +91,17 @@ function byStrategy(
     return alone(figures, [`${formatFigure(size)} ${counted}`, ...benchStrategies], Object.fromEntries(lines));
   };
   return sizes.map(tableFor).join('\n\n');
+}
+
+function programTables(figures: Figures): Record<string, string> {
+  if (!figures.runs.some(({ settings }) => settings.parts.includes('programs'))) return {};
+  const tableFor = (callers: number, title: string) => {
+    const lines = programMeasurements
+      .filter((measurement) => measurement.callers === callers)
+      .map((measurement) => [workTitles[measurement.work], programRowsOf('tercet', measurement)]);
+    return compared(figures, `Calls per second, ${title}`, ['MongoDB', 'PostgreSQL'], Object.fromEntries(lines));
+  };
+  return { programs: `${tableFor(manyCallers, `${manyCallers} callers`)}\n\n${tableFor(1, 'one caller')}` };
 }
 
 function clusterTables(figures: Figures): Record<string, string> {
@@ -245,5 +258,5 @@ function appTables(figures: Figures): Record<string, string> {
 }
 
 export function tablesOf(figures: Figures): Record<string, string> {
-  return { ...clusterTables(figures), ...capacityTables(figures), ...appTables(figures) };
+  return { ...programTables(figures), ...clusterTables(figures), ...capacityTables(figures), ...appTables(figures) };
 }
