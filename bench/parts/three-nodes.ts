@@ -33,7 +33,11 @@ const known = {
 } as const;
 
 type Name = keyof typeof known;
-type RateMeasurement = readonly [figure: ThreeNodesMeasurement, cluster: Name, library?: 'tercet-client' | 'etcd-npm'];
+type RateMeasurement = readonly [
+  figure: ThreeNodesMeasurement,
+  cluster: Name,
+  library?: 'tercet-client' | 'tercet-socket' | 'etcd-npm',
+];
 
 interface Running extends RunningCluster {
   readonly system: ClusterSystem;
@@ -50,6 +54,7 @@ const measurements: readonly RateMeasurement[] = [
   ['put-64-leader', 'mongodb'],
   ['put-64-leader', 'single-leader'],
   ['put-64', 'single-leader'],
+  ['put-socket-leader', 'single-leader', 'tercet-socket'],
   ['put-64-leader', 'etcd'],
   ['put-64', 'etcd'],
   ['put-leaderless', 'leaderless'],
@@ -74,7 +79,7 @@ function connectionsOf(figure: ThreeNodesMeasurement, { addresses, leader }: Run
   if (figure === 'put-leader') return { addresses: [leader], connections: 1 };
   if (figure === 'put-follower')
     return { addresses: [addresses.find(({ port }) => port !== leader.port)!], connections: 1 };
-  return { addresses: /(64|client)-leader$/.test(figure) ? [leader] : addresses, connections: 64 };
+  return { addresses: /(64|client|socket)-leader$/.test(figure) ? [leader] : addresses, connections: 64 };
 }
 
 async function measureRate(

@@ -7,6 +7,7 @@ type Put =
   | 'follower'
   | '64'
   | '64-leader'
+  | 'socket-leader'
   | 'leaderless'
   | 'multi-leader'
   | 'client'
@@ -48,6 +49,7 @@ const lines: Readonly<Record<ThreeNodesMeasurement, Line>> = {
     against: puts,
     aims: { 'etcd-grpc': null, mongodb: null },
   },
+  'put-socket-leader': { title: '64 writes in flight on one WebSocket', against: puts, aims: { 'etcd-grpc': 1 } },
   'put-leaderless': { title: 'PUT, 64 connections, leaderless', against: puts, aims: { 'etcd-grpc': 1 } },
   'put-multi-leader': {
     title: 'PUT, 64 connections, multi-leader',

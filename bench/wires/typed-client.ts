@@ -1,4 +1,4 @@
-/** Tercet through its typed client. All wires to one node share a client, as those of etcd's npm client do. */
+/** Tercet through its typed client over HTTP. All wires to one node share a client, as those of etcd's npm client do. */
 
 import { connect, type Database } from '../../src/sdk/client/client.ts';
 import type { HostAndPort } from '../http-connection.ts';

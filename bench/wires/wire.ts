@@ -7,11 +7,13 @@ import { openGatewayWire, openTercetWire } from './http.ts';
 import { openMongoWire } from './mongodb.ts';
 import { openPostgresWire } from './postgres.ts';
 import { openRedisWire } from './redis.ts';
+import { openSocketWire } from './tercet-socket.ts';
 import { openClientWire } from './typed-client.ts';
 
 export type WireProtocol =
   | 'tercet'
   | 'tercet-client'
+  | 'tercet-socket'
   | 'etcd-http'
   | 'etcd-grpc'
   | 'etcd-npm'
@@ -33,6 +35,8 @@ export function openWire(protocol: WireProtocol, address: HostAndPort): Promise<
       return openTercetWire(address);
     case 'tercet-client':
       return openClientWire(address);
+    case 'tercet-socket':
+      return openSocketWire(address);
     case 'etcd-http':
       return openGatewayWire(address);
     case 'etcd-grpc':
