@@ -3,7 +3,7 @@ import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, expect, it, vi } from 'vitest';
 import type { ReduceInputRow, ViewReducer } from '../../../core/query/built-in-reduces.ts';
 import { SortKeyEncoder } from '../../../core/query/sort-key.ts';
 import { TextCollationEncoder } from '../../../core/query/text-collation.ts';
@@ -154,16 +154,21 @@ it('keeps the last rows of a document that a batch has twice', async () => {
 it('gives the same short pages and counts through its cache, also after changes and with little capacity', async () => {
   const level = await openLevel();
   let [number, pages] = [0, 0];
-  const query = fc.record({ key, descending: fc.boolean(), limit: fc.nat(150) });
-  const steps = fc.array(fc.tuple(change, fc.array(query)), { minLength: 2, maxLength: 4 });
-  const property = fc.asyncProperty(steps, fc.constantFrom(10_000, 1e6), async (history, bytesMax) => {
+  const query = fc.record({
+    key,
+    end: fc.option(fc.record({ key, id })),
+    descending: fc.boolean(),
+    limit: fc.nat(150),
+  });
+  const steps = fc.array(fc.tuple(change, fc.array(query)), { minLength: 2, maxLength: 8 });
+  const property = fc.asyncProperty(steps, fc.constantFrom(10_000, 40_000, 1e6), async (history, bytesMax) => {
     const index = await IndexRowStore.open<number>(level, ++number, sortKeys, new IndexRowCache(bytesMax));
     await index.apply(fc.sample(fc.record({ id, rows }), { numRuns: 300, seed: number }), 0);
     for (const [changed, queries] of history) {
       await index.apply(changed, 0);
       for (const asked of queries) {
-        const bound = index.keys.boundOf(asked, { behind: false });
-        const range = { ...index.keys.rows, [asked.descending ? 'to' : 'from']: bound };
+        const { descending, end } = asked;
+        const range = index.keys.rangeOf({ descending, inclusiveEnd: true, start: asked, ...(end && { end }) });
         const expected = await all(index.rows(range, asked));
         const page = await index.shortPage(range, asked);
         expect(await index.count(range)).toBe(expected.length);
@@ -173,6 +178,20 @@ it('gives the same short pages and counts through its cache, also after changes 
       }
     }
   });
-  await fc.assert(property, { numRuns: 10, seed: 1 });
+  await fc.assert(property, { numRuns: 60 });
   expect(pages).toBeGreaterThan(50);
+});
+
+it('reads a page from memory after its rows have changed, also while its range keeps growing', async () => {
+  const level = await openLevel();
+  const index = await IndexRowStore.open<number>(level, 1, sortKeys);
+  const scan = vi.spyOn(level, 'scan');
+  for (let at = 0; at < 500; at++) {
+    await index.apply([{ id: `d${at}`, rows: [{ key: at, value: 0 }] }], at);
+    const page = await index.shortPage(index.keys.rows, { descending: true, limit: 2 });
+    expect(page?.map((text) => JSON.parse(text).key)).toEqual(at === 0 ? [0] : [at, at - 1]);
+  }
+  expect(scan).toHaveBeenCalledTimes(4);
+  await index.clear();
+  expect(await index.shortPage(index.keys.rows, { descending: true, limit: 2 })).toEqual([]);
 });

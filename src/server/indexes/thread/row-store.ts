@@ -37,8 +37,10 @@ import {
   summarizeRowSpans,
 } from './row-spans.ts';
 
-/** A longer page is read in one scan, which is quicker than many reads of spans. */
+/** A longer page is read in one scan, which is quicker than many reads for the cache. */
 const shortPageSpansMax = 6;
+/** So few values are read quicker in this thread than through LevelDB's own threads. */
+const directReadsMax = 32;
 
 export interface EmittedViewRow {
   readonly key: unknown;
@@ -60,7 +62,7 @@ export class IndexRowStore<Header> {
   readonly keys: IndexKeyLayout;
   readonly #level: IndexLevelDb;
   readonly #number: number;
-  readonly #cache: IndexRowCache;
+  readonly #cached: CachedIndexRows;
   #header: StoredHeader<Header> | undefined;
   #spans: IndexRowSpanList;
 
@@ -68,7 +70,7 @@ export class IndexRowStore<Header> {
     this.keys = new IndexKeyLayout(number, sortKeys);
     this.#level = level;
     this.#number = number;
-    this.#cache = cache;
+    this.#cached = new CachedIndexRows(cache, this.keys.rows, (range, descending) => this.#scan(range, descending));
     this.#spans = new IndexRowSpanList([], this.keys.rows);
   }
 
@@ -113,37 +115,43 @@ export class IndexRowStore<Header> {
   ): Promise<void> {
     const documents = [...new Map(changed.map((one) => [one.id, one])).values()];
     const batch: StoreOperation[] = [];
-    const stale = new Set<number>();
+    const written: (readonly [rowKey: Buffer, text?: string])[] = [];
     let count = this.rowCount;
     const documentKeys = documents.map(({ id }) => this.keys.ofDocument(id));
-    const former = areNew ? [] : await this.#level.getMany(documentKeys);
+    const former = areNew ? [] : await this.#valuesOf(documentKeys);
     documents.forEach(({ id, rows }, position) => {
       for (const rowKey of this.keys.unpackKeys(former[position])) {
         batch.push(deletion(rowKey));
         count -= 1;
-        stale.add(this.#spans.positionOf(rowKey));
+        written.push([rowKey]);
       }
       const ordered = inOrder(rows);
       const rowKeys = rows.length > 0 ? this.keys.ofRows(id, ordered) : [];
       rowKeys.forEach((rowKey, at) => {
-        batch.push(put(rowKey, Buffer.from(rowText(id, ordered[at]!))));
-        stale.add(this.#spans.positionOf(rowKey));
+        const text = rowText(id, ordered[at]!);
+        batch.push(put(rowKey, Buffer.from(text)));
+        written.push([rowKey, text]);
       });
       count += rows.length;
       if (rows.length > 0) batch.push(put(documentKeys[position]!, this.keys.packKeys(rowKeys)));
       else if (former[position] !== undefined) batch.push(deletion(documentKeys[position]!));
     });
+    const stale = new Set(written.map(([rowKey]) => this.#spans.positionOf(rowKey)));
     const spans = this.#spans.all.map((span, position) => {
       if (span.summary === undefined || !stale.has(position)) return span;
-      this.#cache.forget(span);
       batch.push(put(replaceIndexKeyKind(span.from, 'span'), Buffer.alloc(0)));
       return { from: span.from, summary: undefined };
     });
     const stored = { rows: count, about: header };
     batch.push(put(this.keys.header, Buffer.from(JSON.stringify(stored))));
     await this.#level.write(batch);
+    for (const [rowKey, text] of written) this.#cached.write(rowKey, text);
     this.#header = stored;
     this.#spans = new IndexRowSpanList(spans, this.keys.rows);
+  }
+
+  async #valuesOf(keys: Buffer[]): Promise<(Buffer | undefined)[]> {
+    return keys.length > directReadsMax ? this.#level.getMany(keys) : keys.map((key) => this.#level.get(key));
   }
 
   /** The texts of rows, in order. @param options.skip leaves out so many rows at the beginning */
@@ -181,7 +189,7 @@ export class IndexRowStore<Header> {
   }
 
   /**
-   * The texts of the first rows of a range, through the cache. Undefined: they are many, large or in stale spans, so
+   * The texts of the first rows of a range, through the cache. Undefined: they are many or large, so
    * that {@link rows} has to read them.
    */
   async shortPage(
@@ -190,27 +198,7 @@ export class IndexRowStore<Header> {
   ): Promise<string[] | undefined> {
     const spanned = this.#spans.positionOf(range.to) - this.#spans.positionOf(range.from);
     if (Math.min(spanned, limit / indexSpanRowsMax) >= shortPageSpansMax) return undefined;
-    const page: string[] = [];
-    let bytes = 0;
-    for (const [span, bounds] of this.#spans.overlapping(range, descending)) {
-      if (page.length >= limit) break;
-      if (span.summary === undefined || bytes > indexSpanBytesMax) return undefined;
-      const rows = await this.#rowsOf(span, bounds);
-      const texts = rows.between(range.from, range.to);
-      page.push(...(descending ? texts.reverse() : texts));
-      bytes += rows.bytes;
-    }
-    return page.slice(0, limit);
-  }
-
-  /** The rows of a span that is not stale. */
-  async #rowsOf(span: IndexRowSpan, bounds: IndexRowKeyRange): Promise<CachedIndexRows> {
-    const known = this.#cache.get(span);
-    if (known !== undefined) return known;
-    const rows = new CachedIndexRows();
-    for await (const [key, text] of this.#scan(bounds)) rows.add(key, text);
-    this.#cache.keep(span, rows);
-    return rows;
+    return this.#cached.read(range, { descending, limit, bytesMax: indexSpanBytesMax });
   }
 
   /** The part of a range behind its first rows. Spans whose rows are counted are passed over as a whole. */
@@ -242,8 +230,7 @@ export class IndexRowStore<Header> {
     for (let at = first; at <= last; at++) {
       const span = spans.all[at]!;
       if ((at > first && at < last) || keyRangeEnclosesRange(range, spans.boundsAt(at))) sum += span.summary!.count;
-      else if (Buffer.compare(range.from, range.to) < 0)
-        sum += (await this.#rowsOf(span, spans.boundsAt(at))).between(range.from, range.to).length;
+      else sum += (await this.#cached.read(intersectKeyRanges(range, spans.boundsAt(at))))!.length;
     }
     return sum;
   }
@@ -312,6 +299,8 @@ export class IndexRowStore<Header> {
 
   /** A span is stored under the key of a row, also after that row has gone. Such a span joins the one before it. */
   async mergeSpansOfRemovedRows(): Promise<void> {
+    // The cache has such keys too, as the ends of its blocks.
+    this.#cached.clear();
     const [first, ...others] = this.#spans.all;
     const exists = await this.#level.hasMany(others.map(({ from }) => from));
     const batch: StoreOperation[] = [];
@@ -322,7 +311,6 @@ export class IndexRowStore<Header> {
         continue;
       }
       const before = spans.pop()!;
-      for (const each of [before, span]) this.#cache.forget(each);
       batch.push(deletion(replaceIndexKeyKind(span.from, 'span')));
       batch.push(put(replaceIndexKeyKind(before.from, 'span'), Buffer.alloc(0)));
       spans.push({ from: before.from, summary: undefined });
@@ -332,6 +320,7 @@ export class IndexRowStore<Header> {
   }
 
   async clear(): Promise<void> {
+    this.#cached.clear();
     await this.#level.clear(keyRangeOfWholeIndex(this.#number));
     this.#header = undefined;
     this.#spans = new IndexRowSpanList([], this.keys.rows);
