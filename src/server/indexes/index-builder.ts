@@ -105,27 +105,37 @@ export class IndexBuilder {
       changesTotal: 0,
       waiting: 1,
     };
-    const done = this.#build(database, name, task).finally(() => {
-      this.#building.delete(name);
-      this.#onBuilt(database);
-    });
+    const done = this.#build(database, name, task)
+      .then(
+        (state) => this.#remember(name, state),
+        (error: unknown) => {
+          // The update may have written some batches, so the next one asks the thread for the state.
+          this.#states.delete(name);
+          throw error;
+        },
+      )
+      .finally(() => {
+        this.#building.delete(name);
+        this.#onBuilt(database);
+      });
     this.#building.set(name, { task, done });
     const state = await done;
-    this.#remember(name, state);
     if (task.changesDone >= reducedAheadMin) this.#reduceAhead(database, state.index, reduce);
     return state;
   }
 
-  #remember(name: string, state: IndexBuildState): void {
+  #remember(name: string, state: IndexBuildState): IndexBuildState {
     this.#states.delete(name);
     this.#states.set(name, state);
     const [oldest] = this.#states.keys();
     if (oldest !== undefined && this.#states.size > statesMax) this.#states.delete(oldest);
+    return state;
   }
 
   async #build(database: Database, name: string, task: Task): Promise<IndexBuildState> {
     const { definition } = task;
-    let state = await this.#openState(database, definition);
+    const known = this.#thread.isRunning ? this.#states.get(name) : undefined;
+    let state = known ?? (await this.#openState(database, definition));
     let changed = changedSince(database, state.overLimit);
     if (changed.length === 0) requireUnderMapFailureLimit(state);
     if (database.feed.hasAll(state.at)) return state;

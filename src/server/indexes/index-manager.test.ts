@@ -106,6 +106,47 @@ describe('An index', () => {
   }, 60_000);
 });
 
+describe('A query that stops after its first page', () => {
+  async function beginQueries() {
+    const clock = new TestClock();
+    const { database, indexes } = await begin({ clock });
+    const definition: IndexDefinition = { kind: 'fields', fields: ['year'], filter: undefined };
+    const newest = async () => {
+      const index = await indexes.open(database, definition, 'true');
+      const query = { ranges: [{ low: [0], high: [9] }], descending: true, rowsAtFirst: 1 };
+      for await (const [row] of index.scan(query)) return row?.id;
+      return undefined;
+    };
+    await write(database, 'a', { year: 1 });
+    await newest();
+    return { clock, database, indexes, newest };
+  }
+
+  it('asks the thread once, and twice after a write', async () => {
+    const { clock, database, newest } = await beginQueries();
+    const asked = vi.spyOn(WorkerThread.prototype, 'request');
+    expect(await newest()).toBe('a');
+    await write(database, 'b', { year: 2 });
+    expect(await newest()).toBe('b');
+    clock.jump(1_000);
+    await setImmediate();
+    expect(asked.mock.calls.map(([request]) => request)).toMatchObject([
+      { kind: 'scan' },
+      { kind: 'take' },
+      { kind: 'scan' },
+      { kind: 'leave', cursors: expect.objectContaining({ length: 3 }) },
+    ]);
+  }, 60_000);
+
+  it('does not delay an erasure, after which its index is built again', async () => {
+    const { database, indexes, newest } = await beginQueries();
+    await indexes.eraseRows(database);
+    await indexes.eraseFiles();
+    await write(database, 'b', { year: 0 });
+    expect(await newest()).toBe('a');
+  }, 60_000);
+});
+
 describe('After a long update', () => {
   it('an index reduces its rows before a query needs that', async () => {
     const { database, indexes } = await begin();

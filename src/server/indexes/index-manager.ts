@@ -71,7 +71,7 @@ export class IndexManager implements IndexService {
   constructor(options: IndexManagerOptions) {
     this.#options = options;
     const { clock, directory, limits = defaultSandboxLimits } = options;
-    this.#thread = new IndexThreadClient(directory, limits, () => this.#builder.forgetStates());
+    this.#thread = new IndexThreadClient(directory, limits, clock, () => this.#builder.forgetStates());
     this.#builder = new IndexBuilder(this.#thread, clock, (database) => this.#bytes.set(database, 'changed'));
     this.#cleanups = new IndexCleanupSchedule(options.databases, unusedMsMax);
     this.#task = new BackgroundTask({
@@ -144,6 +144,7 @@ export class IndexManager implements IndexService {
 
   async #reopen(): Promise<void> {
     for (let seconds = 0; ; seconds += 1) {
+      this.#thread.closeLeftCursors();
       if (await this.#request(undefined, { kind: 'reopen', interrupts: seconds >= reopenWaitSecondsMax })) return;
       await this.#task.pause(1_000);
     }
@@ -293,7 +294,7 @@ async function* scanAcrossInterruptions(
       for await (const texts of read({ ...query, after })) {
         if (isResuming) await onResumed?.();
         isResuming = false;
-        const rows = texts.map((text) => JSON.parse(text) as ScannedIndexRow);
+        const rows = JSON.parse(`[${texts.join(',')}]`) as ScannedIndexRow[];
         after = rows.at(-1) ?? after;
         yield rows;
       }

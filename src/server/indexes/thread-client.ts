@@ -5,6 +5,7 @@
 
 import { failure, isErrorCode } from '../../core/errors/errors.ts';
 import { FairThreadQueue } from '../../core/runtime/fair-thread-queue.ts';
+import type { Clock } from '../../core/runtime/ports.ts';
 import { didRequestKillWorkerThread, ThreadEndedError, WorkerThread } from '../../core/runtime/thread.ts';
 import type { ReduceFunctionSource } from '../../replication/services/indexes.ts';
 import type { Database } from '../../storage/database/database.ts';
@@ -24,6 +25,8 @@ const graceMs = 2_000;
 const heapMegabytesMax = 512;
 /** A query is tried again when the thread ended during it. Each time one more faulty document is known. */
 const attemptsMax = 25;
+/** Most queries with a limit leave a cursor behind. A request for each would double their trips to the thread, so they share one. */
+const leaveDelayMs = 20;
 
 export class IndexThreadClient {
   /** The user who has queried a database last. Its builds count as that user's. */
@@ -32,14 +35,18 @@ export class IndexThreadClient {
   readonly #queue = new FairThreadQueue();
   readonly #timeoutMs: number;
   readonly #onReset: () => void;
+  readonly #clock: Clock;
+  readonly #leftCursors: number[] = [];
+  #cancelLeave: (() => void) | undefined;
   #isClosed = false;
 
   /** @param onReset called when indexes have to be opened again */
-  constructor(directory: string | undefined, limits: SandboxLimits, onReset: () => void) {
+  constructor(directory: string | undefined, limits: SandboxLimits, clock: Clock, onReset: () => void) {
     const module = new URL('./thread/index-thread', import.meta.url);
     this.#thread = new WorkerThread({ module, data: { directory, limits }, heapMegabytesMax });
     this.#timeoutMs = limits.timeMsMax + graceMs;
     this.#onReset = onReset;
+    this.#clock = clock;
   }
 
   get isRunning(): boolean {
@@ -48,6 +55,7 @@ export class IndexThreadClient {
 
   close(): Promise<void> {
     this.#isClosed = true;
+    this.#cancelLeave?.();
     return this.#thread.close();
   }
 
@@ -116,9 +124,17 @@ export class IndexThreadClient {
       cursor = undefined;
       throw toClientError(error);
     } finally {
-      // The answer need not wait for this. If the request fails, the cursor has ended with its thread.
-      if (cursor !== undefined) void this.request(database, { kind: 'leave', cursor }).catch(() => undefined);
+      if (cursor !== undefined && this.#leftCursors.push(cursor) === 1)
+        this.#cancelLeave = this.#clock.after(leaveDelayMs, () => this.closeLeftCursors());
     }
+  }
+
+  /** Closes the cursors of queries that have stopped reading. */
+  closeLeftCursors(): void {
+    this.#cancelLeave?.();
+    const cursors = this.#leftCursors.splice(0);
+    // If the request fails, the cursors have ended with their thread.
+    if (cursors.length > 0) void this.request(undefined, { kind: 'leave', cursors }).catch(() => undefined);
   }
 }
 

@@ -90,7 +90,7 @@ export type IndexThreadRequest =
       readonly level: number | undefined;
     }
   | { readonly kind: 'next'; readonly cursor: number }
-  | { readonly kind: 'leave'; readonly cursor: number }
+  | { readonly kind: 'leave'; readonly cursors: readonly number[] }
   /** Removes indexes of a database that are not in this list, and have not been for the given time. */
   | {
       readonly kind: 'keep';

@@ -135,7 +135,7 @@ export class IndexThreadDispatcher {
       case 'next':
         return this.#pages.next(request.cursor);
       case 'leave':
-        return this.#pages.leave(request.cursor);
+        return Promise.all(request.cursors.map((cursor) => this.#pages.leave(cursor)));
       case 'keep':
         return this.#catalog.keep(request);
       case 'keepDatabases':
