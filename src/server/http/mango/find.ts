@@ -81,20 +81,22 @@ async function streamResults(
   let results = 0;
   let last: PaginationBookmark | undefined;
   if (limit === 0) return { results, last };
-  for await (const { bookmark, document } of scanQueryCandidates(execution, plan)) {
-    const rendered = renderDocumentForReader(exchange, database, document);
-    if (!(await selector.matches(rendered))) continue;
-    if (skipping.left > 0) {
-      skipping.left -= 1;
-      continue;
+  for await (const candidate of scanQueryCandidates(execution, plan)) {
+    const rendered = candidate && renderDocumentForReader(exchange, database, candidate.document);
+    const isMatch = rendered !== undefined && (await selector.matches(rendered));
+    if (isMatch && skipping.left > 0) skipping.left -= 1;
+    else if (isMatch) {
+      stream.text(results === 0 ? '\n' : ',\n');
+      if (paths === undefined) stream.bytes(rendered);
+      else stream.text(await selector.project(rendered, paths));
+      if (stream.isFull) await stream.flush();
+      last = candidate?.bookmark;
+      results += 1;
+      if (results === limit) break;
     }
-    stream.text(results === 0 ? '\n' : ',\n');
-    if (paths === undefined) stream.bytes(rendered);
-    else stream.text(await selector.project(rendered, paths));
-    if (stream.isFull) await stream.flush();
-    last = bookmark;
-    results += 1;
-    if (results === limit) break;
+    const pause = exchange.yieldWhileConnected();
+    if (pause !== undefined) await pause;
+    exchange.mustHaveClient();
   }
   return { results, last };
 }

@@ -44,23 +44,10 @@ export interface MangoQueryExecution {
   readonly skipping: { left: number };
 }
 
-export async function* scanQueryCandidates(
-  execution: MangoQueryExecution,
-  plan: QueryPlan,
-): AsyncGenerator<QueryCandidateDocument> {
-  const { exchange } = execution;
-  for await (const found of candidates(execution, plan)) {
-    if (found !== undefined) yield found;
-    const pause = exchange.yieldWhileConnected();
-    if (pause !== undefined) await pause;
-    exchange.mustHaveClient();
-  }
-}
-
 /** Yields undefined for a row without a document, so that the caller can let other requests run. */
 type CandidateScan = AsyncIterable<QueryCandidateDocument | undefined>;
 
-function candidates(execution: MangoQueryExecution, plan: QueryPlan): CandidateScan | [] {
+export function scanQueryCandidates(execution: MangoQueryExecution, plan: QueryPlan): CandidateScan | [] {
   switch (plan.kind) {
     case 'nothing':
       return [];
@@ -97,7 +84,9 @@ async function* scanById(execution: MangoQueryExecution, ids: FieldValueInterval
     for (const { document, id } of rows) {
       const isWanted = document !== undefined && !id.startsWith('_design/') && id !== after;
       if (isWanted) counts.keys += 1;
-      yield isWanted && !(await isSkipped(id, [])) ? await found(execution, document, { id, hasIdOrder }) : undefined;
+      yield isWanted && !(isSkipped && (await isSkipped(id, [])))
+        ? found(execution, document, { id, hasIdOrder })
+        : undefined;
     }
   }
 }
@@ -135,9 +124,9 @@ async function* scanIndex(execution: MangoQueryExecution, { index, ranges }: Ind
   for await (const rows of opened.scan({ ranges, descending: wanted.descending, after, rowsAtFirst }, onResumed))
     for (const { id, key } of rows) {
       counts.keys += 1;
-      yield excluded?.has(id) || (await isSkipped(id, key))
+      yield excluded?.has(id) || (isSkipped && (await isSkipped(id, key)))
         ? undefined
-        : await readCandidateById(execution, id, { id, row: { design, name, key }, hasIdOrder });
+        : readCandidateById(execution, id, { id, row: { design, name, key }, hasIdOrder });
     }
 }
 
@@ -165,11 +154,15 @@ async function idsToExcludeOnResume(
   return ids;
 }
 
-/** Whether a key shows that its document is left out: it does not match, or it is one of those that are skipped. */
+/**
+ * Tells whether a key shows that its document is left out: it does not match, or it is one of those that are skipped.
+ * Undefined: no key does.
+ */
 async function skippedByKey({ request: { selector }, skipping }: MangoQueryExecution, fields: readonly string[]) {
   const covering = skipping.left === 0 ? undefined : await selector.covering(fields);
+  if (covering === undefined) return undefined;
   return async (id: string, key: readonly unknown[]): Promise<boolean> => {
-    if (skipping.left === 0 || covering === undefined) return false;
+    if (skipping.left === 0) return false;
     if (await selector.matches(JSON.stringify(documentFromIndexKey(covering, id, key)))) skipping.left -= 1;
     return true;
   };
@@ -192,7 +185,7 @@ async function* scanUnion(execution: MangoQueryExecution, scans: readonly IndexS
   const inOrder = [...ids].sort((a, b) => sign * compare(a, b));
   for (const id of inOrder) {
     const isAfterBookmark = after === undefined || sign * compare(id, after) > 0;
-    yield isAfterBookmark ? await readCandidateById(execution, id, { id, hasIdOrder }) : undefined;
+    yield isAfterBookmark ? readCandidateById(execution, id, { id, hasIdOrder }) : undefined;
   }
 }
 
@@ -228,11 +221,11 @@ function openIndex({ database, exchange, request }: MangoQueryExecution, index: 
 
 // --- documents
 
-async function readCandidateById(
+function readCandidateById(
   execution: MangoQueryExecution,
   id: string,
   bookmark: PaginationBookmark,
-): Promise<QueryCandidateDocument | undefined> {
+): Promise<QueryCandidateDocument | undefined> | undefined {
   const { conflicts } = execution.request;
   const [row] = execution.database.allDocumentsByIds([id], { includeDocuments: true, conflicts });
   return row?.document === undefined ? undefined : found(execution, row.document, bookmark);
