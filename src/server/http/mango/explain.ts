@@ -4,19 +4,20 @@ import { TercetError } from '../../../core/errors/errors.ts';
 import { matchesIndexName, type QueryPlan } from '../../../core/query/mango/planner.ts';
 import type { QueryExplainAnalysis } from '../../../core/selectors/selector-evaluator.ts';
 import type { Database } from '../../../storage/database/database.ts';
-import type { HttpExchange } from '../exchange/exchange.ts';
-import { sendJsonResponse } from '../exchange/respond.ts';
-import { chooseQueryPlan, formatCreateMangoIndexRequest } from './choose-plan.ts';
-import { type MangoFindRequest, readMangoFindRequest } from './find-request.ts';
+import { chooseQueryPlan, formatCreateMangoIndexRequest } from '../../operations/find/choose-plan.ts';
+import { type MangoFindRequest, parseMangoFindRequest } from '../../operations/find/find-request.ts';
 import {
   allDocsIndexJson,
   loadMangoIndexesWithinLimit,
   mangoIndexToJson,
   type StoredMangoIndex,
-} from './index-documents.ts';
+} from '../../operations/find/index-documents.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { readJsonObjectBody } from '../exchange/request-body.ts';
+import { sendJsonResponse } from '../exchange/respond.ts';
 
 export async function handleMangoExplain(exchange: HttpExchange, database: Database): Promise<void> {
-  const request = await readMangoFindRequest(exchange);
+  const request = await parseMangoFindRequest(exchange, await readJsonObjectBody(exchange));
   const indexes = await loadMangoIndexesWithinLimit(exchange, database);
   const plan = await planOrNone(exchange, database, request, indexes);
   const { wanted } = request;

@@ -14,6 +14,25 @@ import { TimeLimitedSelector } from '../../../core/selectors/time-limited-select
 import type { Database } from '../../../storage/database/database.ts';
 import type { EditOutcome } from '../../../storage/database/model.ts';
 import { validateDesignDocument } from '../../operations/design-document.ts';
+import { toDesignDocumentId } from '../../operations/find/find-request.ts';
+import {
+  allDocsIndexJson,
+  buildMangoIndexView,
+  type CreateMangoIndexRequest,
+  loadMangoIndexes,
+  loadMangoIndexesWithinLimit,
+  mangoDesignDocumentLanguage,
+  mangoIndexToJson,
+  type StoredMangoIndex,
+} from '../../operations/find/index-documents.ts';
+import {
+  formatValueForError,
+  parseMangoSortSpec,
+  readIntegerField,
+  readRequiredField,
+  readStringField,
+  refuseUnknownFields,
+} from '../../operations/find/request-fields.ts';
 import {
   buildDocumentEdit,
   checkDocumentWrite,
@@ -28,25 +47,6 @@ import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse, toErrorJson } from '../exchange/respond.ts';
 import { sendJsonListInSlices } from '../exchange/streamed-response.ts';
 import { integerQueryParameter } from '../input/query-parameters.ts';
-import { toDesignDocumentId } from './find-request.ts';
-import {
-  allDocsIndexJson,
-  buildMangoIndexView,
-  type CreateMangoIndexRequest,
-  loadMangoIndexes,
-  loadMangoIndexesWithinLimit,
-  mangoDesignDocumentLanguage,
-  mangoIndexToJson,
-  type StoredMangoIndex,
-} from './index-documents.ts';
-import {
-  formatValueForError,
-  parseMangoSortSpec,
-  readIntegerField,
-  readRequiredField,
-  readStringField,
-  refuseUnknownFields,
-} from './request-fields.ts';
 
 /** Attempts of a write that conflicts with other writes to the same design document. */
 const attemptsMax = 5;

@@ -10,12 +10,12 @@ import type {
 } from '../../../replication/services/indexes.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { DocumentRevision } from '../../../storage/database/model.ts';
-import { ownJsonField } from '../../operations/json-arguments.ts';
 import {
   mangoDesignDocumentLanguage,
   mangoIndexDefinitionOf,
   parseMangoIndexFromView,
-} from '../mango/index-documents.ts';
+} from '../../operations/find/index-documents.ts';
+import { ownJsonField } from '../../operations/json-arguments.ts';
 
 export interface MapReduceView {
   readonly definition: IndexDefinition;

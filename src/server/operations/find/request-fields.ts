@@ -1,10 +1,10 @@
-/** Reads and type-checks single JSON fields, such as `sort`, for the HTTP handlers of Mango queries and indexes. */
+/** Reads and type-checks single JSON fields, such as `sort`, for Mango queries and indexes. */
 
 import { limits } from '../../../core/config/config.ts';
 import { isLargeJsonValue } from '../../../core/document/json/canonical-json.ts';
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import { failure, type TercetError } from '../../../core/errors/errors.ts';
-import { ownJsonField } from '../../operations/json-arguments.ts';
+import { ownJsonField } from '../json-arguments.ts';
 
 const formattedLengthMax = 200;
 

@@ -1,5 +1,5 @@
 /**
- * Runs the plan of a Mango query for the handler of `_find`: scans indexes or ids, and yields the documents that may
+ * Runs the plan of a Mango query for find.ts: scans indexes or ids, and yields the documents that may
  * match, in the order of the response. Each is read in its present state, even if the index has an older one.
  */
 
@@ -11,8 +11,8 @@ import { type IndexScan, idPlaceInIndex, type MangoIndex, type QueryPlan } from 
 import type { IndexSnapshot } from '../../../replication/services/indexes.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { DocumentRevision } from '../../../storage/database/model.ts';
-import { renderDocumentForReader } from '../../operations/document-access.ts';
-import type { HttpExchange } from '../exchange/exchange.ts';
+import type { Caller } from '../caller.ts';
+import { renderDocumentForReader } from '../document-access.ts';
 import type { PaginationBookmark } from './bookmark.ts';
 import { sortsIdsByCodeUnits } from './choose-plan.ts';
 import type { MangoFindRequest } from './find-request.ts';
@@ -36,7 +36,7 @@ export interface MangoExecutionStats {
 }
 
 export interface MangoQueryExecution {
-  readonly exchange: HttpExchange;
+  readonly caller: Caller;
   readonly database: Database;
   readonly request: MangoFindRequest;
   readonly counts: MangoExecutionStats;
@@ -63,7 +63,7 @@ export function scanQueryCandidates(execution: MangoQueryExecution, plan: QueryP
 // --- by id
 
 async function* scanById(execution: MangoQueryExecution, ids: FieldValueIntervals): CandidateScan {
-  const { counts, database, exchange, request } = execution;
+  const { counts, database, caller, request } = execution;
   const { descending } = request.wanted;
   const after = request.bookmark?.id;
   const isSkipped = await skippedByKey(execution, []);
@@ -72,7 +72,7 @@ async function* scanById(execution: MangoQueryExecution, ids: FieldValueInterval
     const ends = { ...(startKey !== undefined && { startKey }), ...(endKey !== undefined && { endKey }) };
     return database.allDocuments({ ...ends, descending, conflicts: request.conflicts, includeDocuments: true });
   };
-  const hasIdOrder = sortsIdsByCodeUnits(exchange, request);
+  const hasIdOrder = sortsIdsByCodeUnits(caller, request);
   const scansFrom = (id?: string) =>
     (descending ? ids.toReversed() : ids).flatMap((interval) => idScanOf(interval, descending, id) ?? []);
   async function* chunks() {
@@ -135,21 +135,21 @@ async function* scanIndex(execution: MangoQueryExecution, { index, ranges }: Ind
  * @throws TercetError `service_unavailable` if one matches, because its place in the answer is unknown
  */
 async function idsToExcludeOnResume(
-  { database, exchange, request: { conflicts, selector } }: MangoQueryExecution,
+  { database, caller, request: { conflicts, selector } }: MangoQueryExecution,
   since: string,
 ): Promise<ReadonlySet<string>> {
   const ids = new Set<string>();
   for await (const { rows } of database.changes({ since }))
     for (const { id } of rows.filter(({ id }) => !id.startsWith('_design/'))) {
       const [row] = database.allDocumentsByIds([id], { includeDocuments: true, conflicts });
-      if (row?.document && (await selector.matches(renderDocumentForReader(exchange, database, row.document))))
+      if (row?.document && (await selector.matches(renderDocumentForReader(caller, database, row.document))))
         throw failure(
           'service_unavailable',
           'The query was interrupted, and a matching document has changed: ask again.',
         );
       ids.add(id);
-      await exchange.yieldWhileConnected();
-      exchange.mustHaveClient();
+      await caller.yieldWhileConnected();
+      caller.mustHaveClient();
     }
   return ids;
 }
@@ -170,7 +170,7 @@ async function skippedByKey({ request: { selector }, skipping }: MangoQueryExecu
 
 /** Yields documents by id, in the same order as a read of all documents. */
 async function* scanUnion(execution: MangoQueryExecution, scans: readonly IndexScan[]): CandidateScan {
-  const { exchange, request } = execution;
+  const { caller, request } = execution;
   const { descending } = request.wanted;
   const after = request.bookmark?.id;
   const ids = new Set<string>();
@@ -179,7 +179,7 @@ async function* scanUnion(execution: MangoQueryExecution, scans: readonly IndexS
     if (ids.size > unionIdsMax) return yield* scanById(execution, allIds);
     yield undefined;
   }
-  const hasIdOrder = sortsIdsByCodeUnits(exchange, request);
+  const hasIdOrder = sortsIdsByCodeUnits(caller, request);
   const compare = hasIdOrder ? compareCodeUnits : compareStoredIds;
   const sign = descending ? -1 : 1;
   const inOrder = [...ids].sort((a, b) => sign * compare(a, b));
@@ -208,11 +208,11 @@ async function* rowsOfUnion(
 }
 
 /** @throws TercetError the error that keeps the index from being built */
-function openIndex({ database, exchange, request }: MangoQueryExecution, index: MangoIndex): Promise<IndexSnapshot> {
-  const { indexes } = exchange.services;
+function openIndex({ database, caller, request }: MangoQueryExecution, index: MangoIndex): Promise<IndexSnapshot> {
+  const { indexes } = caller.services;
   if (indexes === undefined) throw failure('service_unavailable', 'This node has no indexes.');
   const design = cachedIndexDefinitionsOf(database, index.design);
-  const requester = exchange.principal.isAdmin ? undefined : exchange.tenant;
+  const requester = caller.principal.isAdmin ? undefined : caller.tenant;
   return indexes.open(database, mangoIndexDefinitionOf(index), request.update ? 'true' : 'false', {
     requester,
     design,
@@ -233,11 +233,11 @@ function readCandidateById(
 
 /** With `r` above 1 a document of a leaderless database is read from that many replicas. */
 async function found(
-  { counts, database, exchange, request }: MangoQueryExecution,
+  { counts, database, caller, request }: MangoQueryExecution,
   document: DocumentRevision,
   bookmark: PaginationBookmark,
 ): Promise<QueryCandidateDocument | undefined> {
-  const { leaderless } = exchange.services;
+  const { leaderless } = caller.services;
   if (request.r === 1 || leaderless?.placementOf(database.name) === undefined) {
     counts.documents += 1;
     return { document, bookmark };

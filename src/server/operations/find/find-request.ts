@@ -1,4 +1,4 @@
-/** Parses and validates the JSON body of a Mango query for the HTTP handlers of `_find` and `_explain`. */
+/** Parses and validates the JSON body of a Mango query for `_find` and `_explain`. */
 
 import { limits } from '../../../core/config/config.ts';
 import { parseFieldPath } from '../../../core/document/json/field-paths.ts';
@@ -7,9 +7,8 @@ import { failure } from '../../../core/errors/errors.ts';
 import type { MangoIndexName } from '../../../core/query/mango/planner.ts';
 import type { QueryPlanOptions } from '../../../core/selectors/selector-evaluator.ts';
 import { TimeLimitedSelector } from '../../../core/selectors/time-limited-selector.ts';
-import { extractSmallBodyParameters, ownJsonField } from '../../operations/json-arguments.ts';
-import type { HttpExchange } from '../exchange/exchange.ts';
-import { readJsonObjectBody } from '../exchange/request-body.ts';
+import type { Caller } from '../caller.ts';
+import { extractSmallBodyParameters, ownJsonField } from '../json-arguments.ts';
 import { decodePaginationBookmark, type PaginationBookmark } from './bookmark.ts';
 import {
   formatValueForError,
@@ -60,8 +59,7 @@ export interface MangoFindRequest {
 }
 
 /** @throws TercetError */
-export async function readMangoFindRequest(exchange: HttpExchange): Promise<MangoFindRequest> {
-  const body = await readJsonObjectBody(exchange);
+export async function parseMangoFindRequest(caller: Caller, body: JsonObject): Promise<MangoFindRequest> {
   const selector = readRequiredField(body, 'selector');
   refuseUnknownFields(extractSmallBodyParameters(body, ['selector']), knownFields);
   if (!isJsonObject(selector)) {
@@ -73,7 +71,7 @@ export async function readMangoFindRequest(exchange: HttpExchange): Promise<Mang
   const sort = parseMangoSortSpec(ownJsonField(body, 'sort') ?? []);
   const bookmarkText = ownJsonField(body, 'bookmark') ?? 'nil';
   return {
-    selector: await TimeLimitedSelector.compile(exchange.tenant, selector),
+    selector: await TimeLimitedSelector.compile(caller.tenant, selector),
     wanted: {
       sort: sort.fields,
       descending: sort.descending,

@@ -1,5 +1,5 @@
 /**
- * Reads and caches the definitions of Mango indexes, for the HTTP handlers of `_find`, `_explain`, `_index` and views.
+ * Reads and caches the definitions of Mango indexes, for `_find`, `_explain`, `_index` and views.
  * They are stored in design documents as CouchDB stores them, so that both can replicate them:
  *
  *     {"_id":"_design/books","language":"query","views":{"by-year":{
@@ -19,8 +19,8 @@ import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import { TimeLimitedSelector } from '../../../core/selectors/time-limited-selector.ts';
 import type { DesignDocumentIndexes, IndexDefinition } from '../../../replication/services/indexes.ts';
 import type { Database } from '../../../storage/database/database.ts';
-import { ownJsonField, requireJsonObject } from '../../operations/json-arguments.ts';
-import type { HttpExchange } from '../exchange/exchange.ts';
+import type { Caller } from '../caller.ts';
+import { ownJsonField, requireJsonObject } from '../json-arguments.ts';
 import { type MangoSortSpec, parseMangoSortSpec } from './request-fields.ts';
 
 export const mangoDesignDocumentLanguage = 'query';
@@ -65,7 +65,7 @@ export async function loadMangoIndexes(database: Database): Promise<readonly Sto
 
 /** The indexes for a request that looks at all of them in one step. @throws TercetError `forbidden` */
 export async function loadMangoIndexesWithinLimit(
-  { principal }: HttpExchange,
+  { principal }: Caller,
   database: Database,
 ): Promise<readonly StoredMangoIndex[]> {
   const indexes = await loadMangoIndexes(database);

@@ -1,4 +1,4 @@
-/** Chooses the query plan for the handlers of `_find` and `_explain`, from the indexes, `use_index` and bookmark. */
+/** Chooses the query plan for `_find` and `_explain`, from the indexes, `use_index` and bookmark. */
 
 import { failure, type TercetError } from '../../../core/errors/errors.ts';
 import {
@@ -8,18 +8,18 @@ import {
   type QueryPlan,
 } from '../../../core/query/mango/planner.ts';
 import { isEarlierRelease } from '../../../core/runtime/version.ts';
-import type { HttpExchange } from '../exchange/exchange.ts';
+import type { Caller } from '../caller.ts';
 import type { MangoFindRequest } from './find-request.ts';
 
 /** @throws TercetError `no_usable_index`, `invalid_index`, `invalid_bookmark` */
 export async function chooseQueryPlan(
-  exchange: HttpExchange,
+  caller: Caller,
   database: string,
   request: MangoFindRequest,
   stored: readonly MangoIndex[],
 ): Promise<QueryPlan> {
   const { allowFallback, bookmark, selector, wanted } = request;
-  const collatesIds = stored.some(({ fields }) => fields.includes('_id')) && !sortsIdsByCodeUnits(exchange, request);
+  const collatesIds = stored.some(({ fields }) => fields.includes('_id')) && !sortsIdsByCodeUnits(caller, request);
   const indexes = collatesIds ? stored.map((index) => ({ ...index, collatesIds })) : stored;
   if (bookmark !== undefined) return planForBookmark(request, indexes);
   const plan = await selector.plan(wanted, indexes);
@@ -36,7 +36,7 @@ export async function chooseQueryPlan(
 }
 
 /** A further page keeps the order of its bookmark. It may come from another member, and one before 0.6.0 lacks this order. */
-export function sortsIdsByCodeUnits({ services: { cluster } }: HttpExchange, { bookmark }: MangoFindRequest): boolean {
+export function sortsIdsByCodeUnits({ services: { cluster } }: Caller, { bookmark }: MangoFindRequest): boolean {
   if (bookmark !== undefined) return bookmark.hasIdOrder === true;
   const releases = cluster?.status().members.map(({ name }) => cluster.releaseOf(name)) ?? [];
   return !releases.some((release) => release !== undefined && isEarlierRelease(release, '0.6.0'));
