@@ -15,17 +15,17 @@ export interface ProgramMeasurement {
 }
 
 export const programMeasurements: readonly ProgramMeasurement[] = [manyCallers, 1].flatMap((callers) =>
-  allWorks.filter((work) => work !== 'get-session' || callers === 1).map((work) => ({ work, callers })),
+  allWorks.filter((work) => !work.endsWith('-session') || callers === 1).map((work) => ({ work, callers })),
 );
 
 /** Tercet has a second way to do these works. Both ways stand beside the one figure of a peer. */
-const peerWorks: Partial<Record<Work, Work>> = { 'get-session': 'get', update: 'raise' };
+const peerWorks: Partial<Record<Work, Work>> = { 'get-session': 'get', 'find-session': 'find', update: 'raise' };
 
 const idOf = ({ callers, work }: ProgramMeasurement, peer: Peer): ProgramRowId => `programs-${work}-${callers}-${peer}`;
 
 /** The peers' reads are not linearizable, so a lone read is judged at `session`. */
 function aimsOf({ callers, work }: ProgramMeasurement): Partial<Record<Peer, number>> {
-  if (work === 'update' || (work === 'get' && callers === 1)) return {};
+  if (work === 'update' || ((work === 'get' || work === 'find') && callers === 1)) return {};
   return callers === 1 ? { mongodb: 1 } : { mongodb: 2, postgres: 0.7 };
 }
 

@@ -24,7 +24,7 @@ async function tercet(addresses: readonly HostAndPort[]): Promise<OrderStore> {
   const orders = connect(urls, { strict: true }).database<Order>(groupDatabase);
   await orders.createIndex(['customer', 'serial']);
   const update = (id: string) => orders.update(id, (order) => ({ ...order!, count: order!.count + 1 }));
-  // An earlier build may have no `patch`.
+  // An earlier build may have no `patch`. Its `find` then has no `consistency` either.
   const patch = (orders as { patch?(id: string, change: object): Promise<unknown> }).patch?.bind(orders);
   return {
     load: (some) => orders.bulk(some),
@@ -38,8 +38,11 @@ async function tercet(addresses: readonly HostAndPort[]): Promise<OrderStore> {
         tx.put({ ...from!, count: from!.count - 1 });
         tx.put({ ...to!, count: to!.count + 1 });
       }),
-    newest: async (customer, limit) => {
-      const found = orders.find({ selector: { customer }, sort: [{ customer: 'desc' }, { serial: 'desc' }], limit });
+    newest: async (customer, limit, options) => {
+      const found = orders.find(
+        { selector: { customer }, sort: [{ customer: 'desc' }, { serial: 'desc' }], limit },
+        patch && options,
+      );
       return (await found.page()).documents;
     },
     all: () => orders.all(),

@@ -25,7 +25,7 @@ export interface OrderStore {
   update?(id: string): Promise<unknown>;
   /** Moves 1 of `count` from the first order to the second, in a transaction. */
   transfer(ids: readonly [string, string]): Promise<unknown>;
-  newest(customer: number, limit: number): Promise<readonly Order[]>;
+  newest(customer: number, limit: number, options?: { readonly consistency: 'session' }): Promise<readonly Order[]>;
   all(): AsyncIterable<Order>;
 }
 
@@ -38,6 +38,7 @@ export const workTitles = {
   busy: 'raise a field of one busy document',
   transact: 'a transaction over two documents',
   find: '20 rows by an index',
+  'find-session': '20 rows at `session`',
   'add-find': 'add, then these 20 rows',
 };
 export type Work = keyof typeof workTitles;
@@ -82,9 +83,9 @@ export async function openOrderProgram(store: OrderStore, loadedOrders: number):
   }
 
   /** The newest orders of the customer who has this one. */
-  async function find(serial: number): Promise<void> {
+  async function find(serial: number, options?: { readonly consistency: 'session' }): Promise<void> {
     const customer = serial % customers;
-    const rows = await store.newest(customer, foundRows);
+    const rows = await store.newest(customer, foundRows, options);
     if (rows.length !== foundRows || rows[0]!.serial < serial || rows.some((row) => row.customer !== customer))
       throw new Error(`a query after order ${serial} gave the orders ${rows.map((row) => row.serial)}`);
   }
@@ -104,6 +105,7 @@ export async function openOrderProgram(store: OrderStore, loadedOrders: number):
       busy: () => store.raise(expectChange(0, 1)),
       transact: () => store.transfer([expectChange(anySerial(), -1), expectChange(anySerial(), 1)]),
       find: () => find(anySerial()),
+      'find-session': () => find(anySerial(), { consistency: 'session' }),
       'add-find': async () => {
         const order = newOrder();
         await store.add(order);

@@ -135,6 +135,7 @@ const layersByWing: Readonly<Record<Wing, Readonly<Record<string, readonly strin
     ],
     'http/server': ['http/memory', 'http/exchange'],
     'http/socket': [
+      'operations/find',
       'operations',
       'http/input',
       'http/memory',
@@ -238,7 +239,6 @@ const grouped: readonly string[] = [
   'core/document',
   'replication/leaderless',
   'server/sync',
-  'server/operations',
 ];
 
 /** `src/storage/store/keys.ts` → `storage/store`. Undefined for a file at the top of src/ or outside it. */

@@ -46,8 +46,7 @@ let emptyRounds = 0;
  * @param signal ends the wait early, so that cancelled work frees its memory. That work has no slice, and has to stop.
  */
 export function yieldIfTimeSliceOver(tenant: Tenant, signal?: AbortSignal): Promise<void> | undefined {
-  const now = performance.now();
-  if (now < endOfSlice(now)) return undefined;
+  if (!isTimeSliceOver()) return undefined;
   if (signal?.aborted === true) return Promise.resolve();
   return new Promise((resolve) => {
     const resume = (): void => {
@@ -57,6 +56,11 @@ export function yieldIfTimeSliceOver(tenant: Tenant, signal?: AbortSignal): Prom
     signal?.addEventListener('abort', resume);
     queueForNextTimeSlice(tenant, resume);
   });
+}
+
+export function isTimeSliceOver(): boolean {
+  const now = performance.now();
+  return now >= endOfSlice(now);
 }
 
 /**

@@ -57,6 +57,7 @@ import type {
   Deletion,
   Doc,
   Field,
+  FindOptions,
   Found,
   Id,
   ListOptions,
@@ -304,7 +305,7 @@ export class DatabaseClient<Body extends object> {
    */
   find<const Asked = unknown>(
     query: TypeCheckedQuery<Query<Body>, Body, Asked>,
-    options: Call = {},
+    options: FindOptions = {},
   ): Found<DocumentTypeNarrowedByQuery<Body, Asked>> {
     return findRemoteDocuments(this.#targetOfList(query), query as Query<object>, options) as Found<never>;
   }

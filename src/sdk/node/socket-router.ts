@@ -120,8 +120,15 @@ export class SocketRouter implements CallTransport {
   }
 }
 
-function operationOf({ body, database = '', headers, method = body ? 'POST' : 'GET', path }: ClientLibraryRequest) {
-  return headers === undefined
+function operationOf({
+  body,
+  database = '',
+  headers,
+  method = body ? 'POST' : 'GET',
+  path,
+  query,
+}: ClientLibraryRequest) {
+  return headers === undefined && !query?.live
     ? socketOperationOf(method, path ? [database, ...path.slice(1).split('/')] : [database])
     : undefined;
 }

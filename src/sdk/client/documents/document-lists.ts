@@ -6,7 +6,7 @@ import { checkSelectorIsJson } from '../input/json-checks.ts';
 import { checkCallOptions, listCallOptionNames, refuseMisplacedOptions } from '../input/options.ts';
 import type { ClientCallExecutor, ClientLibraryRequest } from '../requests/client-call-executor.ts';
 import { readResponseLines } from '../requests/response-lines.ts';
-import type { Call, Doc, Found, ListOptions, Page, Query } from '../types/client-types.ts';
+import type { Doc, FindOptions, Found, ListOptions, Page, Query } from '../types/client-types.ts';
 
 export interface DatabaseNameAndCallExecutor {
   readonly calls: ClientCallExecutor;
@@ -114,10 +114,17 @@ export function fetchQueryPage<Body>(
 export function findRemoteDocuments<Body>(
   target: DatabaseNameAndCallExecutor,
   query: Query<Body>,
-  call: Call,
+  options: FindOptions,
 ): Found<Body> {
   async function page(limit: number, after: string | undefined): Promise<Page<Body>> {
-    checkCallOptions(call);
+    checkCallOptions(options, 'consistency');
+    const { consistency, deadlineMs, signal } = { ...options };
+    const call = {
+      deadlineMs,
+      signal,
+      query: { consistency, if_strategy: consistency === 'linearizable' ? 'single-leader' : undefined },
+      mayBeOld: consistency === 'eventual',
+    };
     checkSelectorIsJson(query.selector);
     const { bookmark, docs } = await fetchQueryPage(target, { ...query, limit, after }, call);
     return { documents: docs, next: docs.length < limit ? undefined : bookmark };

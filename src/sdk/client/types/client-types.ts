@@ -137,6 +137,8 @@ export interface WriteOptions extends Call {
   readonly w?: number;
 }
 
+export type FindOptions = Call & Pick<ReadOptions, 'consistency'>;
+
 export interface ReadOptions extends Call {
   readonly rev?: Rev;
   /** Adds `_conflicts`: the other revisions that are not deleted. */

@@ -10,7 +10,7 @@ import { failure, type TercetError } from '../../../core/errors/errors.ts';
 import type { SessionPosition } from '../../../core/replication/session-positions.ts';
 import type { AuditTrail } from '../../../core/runtime/audit-trail.ts';
 import { peerAuthProofHeader } from '../../../core/runtime/peer-proof-headers.ts';
-import { type Tenant, yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
+import { isTimeSliceOver, type Tenant, yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import type { LeadershipServices, NodeServices, Principal } from '../../../replication/services/node-services.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { DocumentReader } from '../../../storage/database/reading/overlay-reads.ts';
@@ -275,6 +275,8 @@ export abstract class ClientExchange implements Caller {
    * the client off, so the wait has to end at that moment. It then rejects with clientDisconnectedError.
    */
   yieldWhileConnected(): Promise<void> | undefined {
+    // Most requests never wait, and need no signal.
+    if (!isTimeSliceOver()) return undefined;
     return yieldIfTimeSliceOver(this.tenant, this.signal)?.then(() => this.signal.throwIfAborted());
   }
 

@@ -358,6 +358,7 @@ async function relayToSocket(
   reply: IncomingMessage,
   lostError: () => TercetError,
 ): Promise<RequestForwardingResult> {
+  call.result = [];
   try {
     for await (const chunk of reply) call.addToResult(chunk);
   } catch (cause) {

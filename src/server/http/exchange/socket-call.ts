@@ -48,7 +48,7 @@ export class SocketCall extends ClientExchange {
   }
 
   get hasBegunAnswer(): boolean {
-    return this.result.length > 0;
+    return this.answer !== undefined;
   }
 
   whenOver(then: () => void): () => void {

@@ -14,7 +14,7 @@ const headerLengthMax = 1_000;
 export async function handleMangoFind(exchange: HttpExchange, database: Database): Promise<void> {
   const { missingIndexes, writeTo } = await prepareFind(exchange, database, {
     query: await readJsonObjectBody(exchange),
-    live: booleanQueryParameter(exchange.query, 'live') === true,
+    live: booleanQueryParameter(exchange.query, 'live'),
   });
   const stream = startStreamedResponse(exchange, { headers: missingHeaders(missingIndexes) });
   if (stream === undefined) return;

@@ -72,9 +72,12 @@ async function run(call: SocketCall): Promise<SocketAnswer> {
     };
     call.mustBeRoutedTo(database);
     authorize();
-    call.answer = await route.run(call, database);
+    // The call may begin anew on a replaced replica.
+    call.result = [];
+    const answer = await route.run(call, database);
     // A right may end while a query waits for its index.
     if (access === 'read') authorize();
+    call.answer = answer;
   });
   assert(call.answer !== undefined, 'the route or another node has answered');
   return call.answer;

@@ -14,17 +14,17 @@ export interface SocketCallRecord {
 }
 
 /** @throws SyntaxError with a message that fits into a close frame */
-export function parseSocketCallRecords(message: Buffer): SocketCallRecord[] {
+export function parseSocketCallRecords(bytes: Buffer): SocketCallRecord[] {
   const records: SocketCallRecord[] = [];
-  for (let start = 0; start <= message.length; ) {
+  for (let start = 0; start <= bytes.length; ) {
     if (records.length === callsMax) throw new SyntaxError(`A message has at most ${callsMax} records.`);
-    const middle = message.indexOf(separatorByte, start);
+    const middle = bytes.indexOf(separatorByte, start);
     if (middle < 0) throw new SyntaxError('A record needs a head, the byte 0x1E, and a body.');
-    const next = message.indexOf(separatorByte, middle + 1);
-    const end = next < 0 ? message.length : next;
+    const next = bytes.indexOf(separatorByte, middle + 1);
+    const end = next < 0 ? bytes.length : next;
     // A view would keep the whole message in memory while one of its calls waits.
-    const body = Buffer.from(message.subarray(middle + 1, end));
-    records.push({ head: parseHead(message.toString('utf8', start, middle)), body, bytes: end - start });
+    const body = Buffer.from(bytes.subarray(middle + 1, end));
+    records.push({ head: parseHead(bytes.toString('utf8', start, middle)), body, bytes: end - start });
     start = end + 1;
   }
   return records;

@@ -5,10 +5,13 @@ import { isJsonObject } from '../../../core/document/json/json-values.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import { deleteDocumentForCaller } from '../../operations/delete.ts';
 import { renderDocumentForReader } from '../../operations/document-access.ts';
+import { prepareFind } from '../../operations/find/find.ts';
+import { requireJsonObject } from '../../operations/json-arguments.ts';
 import { readDocumentForCaller } from '../../operations/read.ts';
 import { transactForCaller } from '../../operations/transact.ts';
 import { admitDocumentWrite, storeDocumentWrite } from '../../operations/write.ts';
 import { requestedBaseRevision } from '../documents/document-input.ts';
+import { parseJsonBody } from '../exchange/json-body.ts';
 import type { SocketAnswer } from '../exchange/socket-call.ts';
 import { callDeclinedError, type SocketCall } from '../exchange/socket-call.ts';
 import { booleanQueryParameter } from '../input/query-parameters.ts';
@@ -30,7 +33,7 @@ export const socketRoutes: Readonly<Record<SocketOperationName, SocketRoute>> = 
   write: { level: 'document', parameters: [...ofWrites, 'if_changed'], run: write },
   delete: { level: 'document', parameters: [...ofWrites, 'rev', 'sides'], run: remove },
   patch: { level: 'document', parameters: ofWrites, run: decline },
-  find: { level: 'list', parameters: ofReads, run: decline },
+  find: { level: 'list', parameters: ofReads, run: find },
   transact: { level: 'list', parameters: ofWrites, run: transact },
 };
 
@@ -62,6 +65,14 @@ async function remove(call: SocketCall, database: Database): Promise<SocketAnswe
     sides: call.query.get('sides'),
   });
   return written(call, 200, { id, rev: revision, sides });
+}
+
+async function find(call: SocketCall, database: Database): Promise<SocketAnswer> {
+  const query = requireJsonObject(await parseJsonBody(call, call.bufferedBody!, { depthMin: 0 }));
+  const { writeTo } = await prepareFind(call, database, { query, live: false });
+  const add = (piece: string | Uint8Array) => call.addToResult(piece);
+  await writeTo({ text: add, bytes: add, isFull: false, flush: decline });
+  return found;
 }
 
 async function transact(call: SocketCall, database: Database): Promise<SocketAnswer> {

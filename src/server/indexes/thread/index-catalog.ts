@@ -7,6 +7,7 @@
  *            number  │ its rows: row-keys.ts
  */
 
+import { randomInt } from 'node:crypto';
 import { sha256Digest128 } from '../../../core/runtime/digest.ts';
 import type { IndexDefinition, ReduceFunctionSource } from '../../../replication/services/indexes.ts';
 import type { IndexLevelDb } from '../../../storage/store/index-leveldb.ts';
@@ -33,7 +34,8 @@ export class StoredIndexList {
 
   async nextNumber(): Promise<number> {
     const last = this.#level.get(lastNumberKey);
-    const number = (last?.readUInt32BE() ?? 0) + 1;
+    // A request may still name an index of a store that was emptied, and must not reach another index under that number.
+    const number = (last?.readUInt32BE() ?? randomInt(2 ** 29)) + 1;
     await this.#level.put(lastNumberKey, encodeUint32(number));
     return number;
   }
