@@ -70,10 +70,7 @@ export function encodeWireRevision(
         (fieldVersions === undefined ? 0 : flag.fieldVersions),
     );
   writer.f64(path.start).u32(ids.length);
-  for (const each of ids) {
-    if (hexId.test(each)) writer.u8(0).hex(each);
-    else writer.u8(each.length).text(each);
-  }
+  writePathIds(writer, ids);
   if (attachments !== undefined) writer.u32(attachments.length).bytes(attachments);
   if (parents !== undefined) {
     writer.u16(parents.length);
@@ -82,6 +79,22 @@ export function encodeWireRevision(
   if (stamp !== undefined) writer.u48(stamp.ms).u16(stamp.counter).utf8(stamp.node);
   if (fieldVersions !== undefined) writer.u32(fieldVersions.length).bytes(fieldVersions);
   writer.u32(body.length).bytes(body);
+}
+
+function writePathIds(writer: ByteWriter, ids: readonly string[]): void {
+  // A path may have a thousand ids. Converting all at once, and back as a check, is several times faster than the loop.
+  if (ids.length > 1 && ids.every(({ length }) => length === 32)) {
+    const digits = `00${ids.join('00')}`;
+    const packed = Buffer.from(digits, 'hex');
+    if (packed.toString('hex') === digits) {
+      writer.bytes(packed);
+      return;
+    }
+  }
+  for (const each of ids) {
+    if (hexId.test(each)) writer.u8(0).hex(each);
+    else writer.u8(each.length).text(each);
+  }
 }
 
 /** `hasFullPath`: whether the whole path came. The body is a view of the reader's bytes. @throws MalformedMessageError */

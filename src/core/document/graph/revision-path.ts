@@ -153,8 +153,7 @@ function countUnknown(graph: RevisionGraph, path: RevisionPath): { count: number
 }
 
 function isRevisionOf(revision: RevisionId, generation: number, digest: string): boolean {
-  const dash = revision.length - digest.length - 1;
-  return revision.endsWith(digest) && revision.indexOf('-') === dash && Number.parseInt(revision, 10) === generation;
+  return generationOf(revision) === generation && revisionDigestOf(revision) === digest;
 }
 
 function outcomeOf(
