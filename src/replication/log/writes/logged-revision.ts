@@ -38,9 +38,8 @@ export function toRaftLoggedRevisions(
   if (node !== undefined && record === undefined && path !== undefined && batch.graves?.hasOpened(id) === true)
     return [{ id, revision, path, deleted: node.deleted, attachments: [], body: emptyBody }];
   if (node === undefined || record === undefined) return [];
-  const { start, ids } = path ?? revisionPathOf(head.graph, revision);
   // Every replica has the parent of an edit already. A replicated revision may bring its ancestors along.
-  const known = { start, ids: path === undefined ? ids.slice(0, 2) : ids };
+  const known = path ?? revisionPathOf(head.graph, revision, new Set(node.parents));
   const { attachments, body, stamp } = record;
   const { deleted, parents } = node;
   const merged = namesParents && parents.length > 1 ? { parents } : undefined;
