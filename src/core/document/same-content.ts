@@ -14,7 +14,7 @@ export function hasSameAttachments(a: readonly AttachmentStub[] = [], b: readonl
   return a.length === b.length && keyOf(a) === keyOf(b);
 }
 
-export function hasSameBytes(a: Uint8Array, b: Uint8Array): boolean {
+function hasSameBytes(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false;
   for (let index = 0; index < a.length; index++) if (a[index] !== b[index]) return false;
   return true;

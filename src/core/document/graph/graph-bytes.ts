@@ -126,18 +126,20 @@ export class RevisionGraphByteReader {
     return revision;
   }
 
-  take(bytes: number): Uint8Array {
+  skip(bytes: number): void {
     this.#offset += bytes;
     if (this.#offset > this.#bytes.length) throw new DamagedRevisionGraphError('bytes end too early');
+  }
+
+  take(bytes: number): Uint8Array {
+    this.skip(bytes);
     return this.#bytes.subarray(this.#offset - bytes, this.#offset);
   }
 
   /** Adds the next 16 bytes to `texts`, as hex digits. */
   hexInto(texts: RevisionIdStringBuilder): void {
-    const end = this.#offset + 16;
-    if (end > this.#bytes.length) throw new DamagedRevisionGraphError('bytes end too early');
-    texts.hex(this.#bytes, this.#offset);
-    this.#offset = end;
+    this.skip(16);
+    texts.hex(this.#bytes, this.#offset - 16);
   }
 }
 

@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { graphOfAll, graphs } from '../../../../test/arbitraries/revision-graphs.ts';
+import { graphOfAll, graphs, histories } from '../../../../test/arbitraries/revision-graphs.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { DamagedRevisionGraphError } from './graph-bytes.ts';
-import { decodeRevisionGraph, encodeRevisionGraph } from './graph-codec.ts';
+import { decodeRevisionGraph, encodeRevisionGraph, encodeRevisionGraphIncrementally } from './graph-codec.ts';
 import { stemRevisionGraph } from './graph-trimming.ts';
 import { formatRevisionId, type RevisionId } from './revision.ts';
-import { emptyRevisionGraph, type RevisionGraphNode } from './revision-graph.ts';
+import { buildRevisionGraph, emptyRevisionGraph, type RevisionGraphNode } from './revision-graph.ts';
 
 function chain(length: number): RevisionGraphNode[] {
   const nodes: RevisionGraphNode[] = [];
@@ -38,6 +38,21 @@ describe('a graph as bytes', () => {
           stemRevisionGraph(graph, limit),
         );
       }),
+    );
+  });
+
+  it('is the same when it is encoded from the bytes of any other part of its history', () => {
+    const twoParts = histories({ revisionsMax: 14, parentsMax: 2 }).chain((history) => {
+      const nodes = [...graphOfAll(history).nodes];
+      const part = fc.subarray(nodes, { minLength: Math.max(0, nodes.length - 3) }).map(buildRevisionGraph);
+      return fc.tuple(part, part);
+    });
+    fc.assert(
+      fc.property(twoParts, ([graph, other]) => {
+        const before = { graph: other, bytes: encodeRevisionGraph(other) };
+        expect(encodeRevisionGraphIncrementally(graph, before)).toEqual(encodeRevisionGraph(graph));
+      }),
+      { numRuns: 1_000 },
     );
   });
 

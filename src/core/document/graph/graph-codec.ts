@@ -18,12 +18,12 @@ import {
   RevisionGraphByteWriter,
   RevisionIdStringBuilder,
 } from './graph-bytes.ts';
-import { compareRevisions, parseRevision, type RevisionId, revisionGenerationMax } from './revision.ts';
+import { compareRevisions, generationOf, parseRevision, type RevisionId, revisionGenerationMax } from './revision.ts';
 import { indexOfRevision, type RevisionGraph, type RevisionGraphNode } from './revision-graph.ts';
 
 const manyNodes = 1;
 const oneNode = 2;
-export const packedRevisionDigestBytes = 16;
+const packedRevisionDigestBytes = 16;
 
 const flag = {
   deleted: 1,
@@ -37,45 +37,70 @@ const flag = {
   all: 63,
 } as const;
 
-export function encodeRevisionGraph(graph: RevisionGraph): Uint8Array {
-  const { nodes } = graph;
-  let bytesMax = 12;
-  for (const node of nodes) bytesMax += bytesMaxOf(node);
-  const writer = new RevisionGraphByteWriter(bytesMax);
-  writer.byte(nodes.length === 1 ? oneNode : manyNodes);
-  if (nodes.length !== 1) writer.number(nodes.length);
-  const state: WriteState = { generation: 0, parent: undefined, parentIndex: -1 };
-  for (let i = 0; i < nodes.length; i++) writeNode(writer, nodes, i, state);
-  return writer.toBytes();
+export interface EncodedRevisionGraph {
+  readonly graph: RevisionGraph;
+  readonly bytes: Uint8Array;
+}
+
+export function encodeRevisionGraph({ nodes }: RevisionGraph): Uint8Array {
+  return encodeNodes(nodes, { from: 0, to: nodes.length });
 }
 
 /**
- * Encodes a graph that has one node more than another graph, in front of all others.
- * @param before the bytes of the other graph, which has at least two nodes
+ * Gives the same bytes as {@link encodeRevisionGraph}. It is fast when the graph has grown from the other one, whose bytes it copies:
+ *
+ *     before         E D C B A
+ *     graph      G F E D C B        D and C are copied. E is no longer the first node, and B has lost its parent.
  */
-export function encodeRevisionGraphIncrementally({ nodes }: RevisionGraph, before: Uint8Array): Uint8Array {
-  const writer = new RevisionGraphByteWriter(12 + bytesMaxOf(nodes[0]!) + bytesMaxOf(nodes[1]!));
-  writer.byte(manyNodes);
-  writer.number(nodes.length);
-  const state: WriteState = { generation: 0, parent: undefined, parentIndex: -1 };
-  // The other graph's first node is written again, because only the first node of a graph has an absolute generation.
-  for (const index of [0, 1]) writeNode(writer, nodes, index, state);
-  const start = writer.toBytes();
-  const rest = before.subarray(endOfFirstNode(before));
-  const bytes = new Uint8Array(start.length + rest.length);
-  bytes.set(start);
-  bytes.set(rest, start.length);
+export function encodeRevisionGraphIncrementally(graph: RevisionGraph, before: EncodedRevisionGraph): Uint8Array {
+  const { nodes } = graph;
+  const known = before.graph.nodes;
+  const added = nodes.indexOf(known[0]!);
+  if (added < 0 || known.length === 1) return encodeRevisionGraph(graph);
+  let shared = 1;
+  while (shared < known.length && nodes[added + shared] === known[shared]) shared++;
+  // A node behind the shared ones may be a stemmed parent that has come back.
+  const endsShared = added + shared === nodes.length;
+
+  const reader = new RevisionGraphByteReader(before.bytes, 1);
+  reader.number();
+  skipNode(reader);
+  const start = reader.offset;
+  let end = start;
+  let next = 1;
+  const isUnchanged = (parent: ParentReference) => (typeof parent === 'number' ? next + parent < shared : endsShared);
+  for (; next < shared && skipNode(reader).every(isUnchanged); next++) end = reader.offset;
+
+  const front = encodeNodes(nodes, { from: 0, to: added + 1 });
+  const back = encodeNodes(nodes, { from: added + next, to: nodes.length });
+  const bytes = new Uint8Array(front.length + end - start + back.length);
+  bytes.set(front);
+  bytes.set(before.bytes.subarray(start, end), front.length);
+  bytes.set(back, bytes.length - back.length);
   return bytes;
 }
 
-function endOfFirstNode(bytes: Uint8Array): number {
-  const reader = new RevisionGraphByteReader(bytes, 1);
-  reader.number();
+/** A part of a graph's bytes. The part with the first node begins with the version. */
+function encodeNodes(nodes: readonly RevisionGraphNode[], { from, to }: { from: number; to: number }): Uint8Array {
+  let bytesMax = 12;
+  for (let i = from; i < to; i++) bytesMax += bytesMaxOf(nodes[i]!);
+  const writer = new RevisionGraphByteWriter(bytesMax);
+  const state: WriteState = { generation: 0, parent: undefined, parentIndex: -1 };
+  if (from > 0) state.generation = generationOf(nodes[from - 1]!.revision);
+  else {
+    writer.byte(nodes.length === 1 ? oneNode : manyNodes);
+    if (nodes.length !== 1) writer.number(nodes.length);
+  }
+  for (let i = from; i < to; i++) writeNode(writer, nodes, i, state);
+  return writer.toBytes();
+}
+
+/** Returns the parents of the node. */
+function skipNode(reader: RevisionGraphByteReader): readonly ParentReference[] {
   const flags = reader.byte();
-  reader.number();
-  reader.take(flags & flag.text ? reader.number() : packedRevisionDigestBytes);
-  readParents(reader, flags);
-  return reader.offset;
+  if (!(flags & flag.nextGeneration)) reader.number();
+  reader.skip(flags & flag.text ? reader.number() : packedRevisionDigestBytes);
+  return readParents(reader, flags);
 }
 
 function bytesMaxOf({ parents, revision }: RevisionGraphNode): number {
@@ -97,7 +122,7 @@ function writeNode(
 ): void {
   const node = nodes[index]!;
   const { revision, parents } = node;
-  const generation = Number.parseInt(revision, 10);
+  const generation = generationOf(revision);
   const parentIsNext = parents.length === 1 && nodes[index + 1]?.revision === parents[0];
   const isNextGeneration = generation === state.generation - 1;
   const flagsOffset = writer.offset;
@@ -208,15 +233,14 @@ function linkNodes(revisions: readonly RevisionId[], unlinkedNodes: readonly Unl
   const live: RevisionGraphNode[] = [];
   const tombstones: RevisionGraphNode[] = [];
   const nodes = unlinkedNodes.map((unlinked, i): RevisionGraphNode => {
-    const parents: RevisionId[] = [];
-    for (const reference of unlinked.parents) {
-      if (typeof reference === 'number') {
-        const isEarlier = (unlinkedNodes[i + reference]?.generation ?? unlinked.generation) < unlinked.generation;
-        if (!isEarlier) throw new DamagedRevisionGraphError('a parent that is no earlier revision');
-        isNamed[i + reference] = 1;
-      }
-      parents.push(typeof reference === 'number' ? revisions[i + reference]! : reference);
-    }
+    // An array that grows by `push` has room for 17 parents, which would double the memory of a graph.
+    const parents = unlinked.parents.map((reference) => {
+      if (typeof reference !== 'number') return reference;
+      const isEarlier = (unlinkedNodes[i + reference]?.generation ?? unlinked.generation) < unlinked.generation;
+      if (!isEarlier) throw new DamagedRevisionGraphError('a parent that is no earlier revision');
+      isNamed[i + reference] = 1;
+      return revisions[i + reference]!;
+    });
     const deleted = (unlinked.flags & flag.deleted) !== 0;
     const node = { revision: revisions[i]!, parents, deleted, stored: (unlinked.flags & flag.stored) !== 0 };
     if (isNamed[i] === 0) (deleted ? tombstones : live).push(node);

@@ -14,6 +14,7 @@ import {
   isLeafRevision,
   type RevisionGraph,
   type RevisionGraphNode,
+  shortenRevisionChain,
 } from './revision-graph.ts';
 
 /** Keeps the nearest `limit` revisions of every leaf, including itself. All leaves stay. */
@@ -23,8 +24,8 @@ export function stemRevisionGraph(graph: RevisionGraph, limit: number): Revision
   // Each step back lowers the generation, so a graph with few generations has no revision that is far away.
   const oldest = graph.nodes.at(-1)!;
   if (generationOf(newest.revision) - generationOf(oldest.revision) < limit) return graph;
-  const isChain = graph.leaves.length === 1 && graph.nodes.every(({ parents }) => parents.length < 2);
-  if (isChain) return { nodes: graph.nodes.slice(0, limit), leaves: graph.leaves };
+  const chain = shortenRevisionChain(graph, limit);
+  if (chain !== undefined) return chain;
   // The distance to the nearest leaf, counted from 0. Children come before their parents, so one pass is enough.
   const { nodes } = graph;
   const distances = new Uint32Array(nodes.length);

@@ -42,6 +42,32 @@ export function isInConflict({ leaves }: RevisionGraph): boolean {
   return leaves.length > 1 && leaves.filter(({ deleted }) => !deleted).length > 1;
 }
 
+/** For a graph with fewer nodes, remembering a result costs more than computing it again. */
+export const largeGraphNodesMin = 32;
+
+/** An edit hands the count on to the next graph, so that a write need not visit every node of a long history. */
+const mergedParentCounts = new WeakMap<RevisionGraph, number>();
+
+/** The parents of all merges, without their tree parents. */
+export function countMergedParents(graph: RevisionGraph): number {
+  if (graph.nodes.length < largeGraphNodesMin) return countMergedParentsOf(graph.nodes);
+  const count = mergedParentCounts.get(graph) ?? countMergedParentsOf(graph.nodes);
+  mergedParentCounts.set(graph, count);
+  return count;
+}
+
+function countMergedParentsOf(nodes: readonly RevisionGraphNode[]): number {
+  return nodes.reduce((sum, { parents }) => sum + Math.max(0, parents.length - 1), 0);
+}
+
+/** The newest revisions of a graph that has one leaf and no merge. Undefined for any other graph. */
+export function shortenRevisionChain(graph: RevisionGraph, length: number): RevisionGraph | undefined {
+  if (graph.leaves.length !== 1 || countMergedParents(graph) > 0) return undefined;
+  const shortened = { nodes: graph.nodes.slice(0, length), leaves: graph.leaves };
+  mergedParentCounts.set(shortened, 0);
+  return shortened;
+}
+
 /**
  * How a revision joined a graph: as child of a leaf, on a branch of its own, as an ancestor or a completion of known
  * revisions, or not at all because it was known.
@@ -85,7 +111,7 @@ export function isLeafRevision(graph: RevisionGraph, revision: RevisionId): bool
 
 /** Adds one revision. It keeps the names of parents that the graph does not know; see invariant 3. */
 export function addRevision(graph: RevisionGraph, added: RevisionGraphNode): AddRevisionResult {
-  const node = normalizedNode(added);
+  const node = normalizedNode(graph, added);
   const { nodes, leaves } = graph;
   if (nodes.length === 0) return { graph: { nodes: [node], leaves: [node] }, outcome: 'new_leaf' };
   const index = lowerBound(nodes, node, compareByRevision);
@@ -98,6 +124,8 @@ export function addRevision(graph: RevisionGraph, added: RevisionGraphNode): Add
     nodes: nodes.toSpliced(index, 0, node),
     leaves: isAncestor ? rest : rest.toSpliced(lowerBound(rest, node, compareLeavesByWinnerRule), 0, node),
   };
+  const mergedParentCount = mergedParentCounts.get(graph);
+  if (mergedParentCount !== undefined) mergedParentCounts.set(grown, mergedParentCount + countMergedParentsOf([node]));
   if (isAncestor) return { graph: grown, outcome: 'internal' };
   return { graph: grown, outcome: rest === leaves ? 'new_branch' : 'new_leaf' };
 }
@@ -255,10 +283,14 @@ function mergedParents(a: readonly RevisionId[], b: readonly RevisionId[]): read
   return merged.length === a.length && merged.every((parent, i) => parent === a[i]) ? a : merged;
 }
 
-function normalizedNode(node: RevisionGraphNode): RevisionGraphNode {
-  const parents = normalizeRevisionParents(node.parents);
-  for (const parent of parents) {
-    assert(Number.parseInt(parent, 10) < Number.parseInt(node.revision, 10), "a parent's generation is lower");
-  }
-  return parents === node.parents ? node : { ...node, parents };
+function normalizedNode(
+  graph: RevisionGraph,
+  { deleted, parents: named, revision, stored }: RevisionGraphNode,
+): RevisionGraphNode {
+  const parents = normalizeRevisionParents(named).map((parent) => {
+    assert(Number.parseInt(parent, 10) < Number.parseInt(revision, 10), "a parent's generation is lower");
+    // The caller's string may be a slice of a long request, which a cached graph would keep in memory.
+    return findRevisionGraphNode(graph, parent)?.revision ?? parent;
+  });
+  return { revision, parents, deleted, stored };
 }

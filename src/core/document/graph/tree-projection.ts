@@ -15,7 +15,7 @@
  */
 
 import { type DigestFunction, formatRevisionId, generationOf, type RevisionId } from './revision.ts';
-import { countRevisionsAboveGeneration, type RevisionGraph } from './revision-graph.ts';
+import { countMergedParents, countRevisionsAboveGeneration, type RevisionGraph } from './revision-graph.ts';
 import { compareLeavesByWinnerRule } from './winner.ts';
 
 export interface RevisionTreeLeaf {
@@ -39,12 +39,12 @@ export function looksLikeDerivedTombstone(revision: RevisionId): boolean {
 
 /** Best first. */
 export function revisionTreeLeavesOf(graph: RevisionGraph, digest: DigestFunction): readonly RevisionTreeLeaf[] {
+  if (countMergedParents(graph) === 0) return graph.leaves;
   const merged = new Map<RevisionId, RevisionId>();
   for (const { parents } of graph.nodes) {
     if (parents.length > 1)
       for (const [tombstone, parent] of tombstonesOfMerge(parents, digest)) merged.set(parent, tombstone);
   }
-  if (merged.size === 0) return graph.leaves;
   for (const node of graph.nodes) merged.delete(node.parents[0]!);
   const leaves: RevisionTreeLeaf[] = [...graph.leaves];
   const listed = new Set(leaves.map((leaf) => leaf.revision));
@@ -55,11 +55,8 @@ export function revisionTreeLeavesOf(graph: RevisionGraph, digest: DigestFunctio
 }
 
 /** Whether {@link revisionTreeLeavesOf} may give more than `count` leaves. This is much cheaper, because it computes no ids of tombstones. */
-export function mayExceedLeafCount({ leaves, nodes }: RevisionGraph, count: number): boolean {
-  let most = leaves.length;
-  for (let index = 0; index < nodes.length && most <= count; index++)
-    most += Math.max(0, nodes[index]!.parents.length - 1);
-  return most > count;
+export function mayExceedLeafCount(graph: RevisionGraph, count: number): boolean {
+  return graph.leaves.length + countMergedParents(graph) > count;
 }
 
 export function isDerivedTombstone(graph: RevisionGraph, revision: RevisionId, digest: DigestFunction): boolean {

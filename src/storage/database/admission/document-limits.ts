@@ -9,7 +9,7 @@
 import { limits } from '../../../core/config/config.ts';
 import { stemRevisionGraph } from '../../../core/document/graph/graph-trimming.ts';
 import { generationOf } from '../../../core/document/graph/revision.ts';
-import type { RevisionGraph } from '../../../core/document/graph/revision-graph.ts';
+import { countMergedParents, type RevisionGraph } from '../../../core/document/graph/revision-graph.ts';
 import { isJsonObject, keysInSourceOrder } from '../../../core/document/json/json-values.ts';
 import { failure, type TercetError } from '../../../core/errors/errors.ts';
 import type { DocumentEdit, ValidatableWrite } from '../model.ts';
@@ -84,8 +84,6 @@ function highestGenerationOf({ nodes: [newest] }: RevisionGraph): number {
 }
 
 /** Each further parent of a merge counts like a revision, because clients see a tombstone for it. */
-function sizeOf({ nodes }: RevisionGraph): number {
-  let size = 0;
-  for (const { parents } of nodes) size += Math.max(1, parents.length);
-  return size;
+function sizeOf(graph: RevisionGraph): number {
+  return graph.nodes.length + countMergedParents(graph);
 }

@@ -13,13 +13,13 @@
 
 import type { AttachmentStub } from '../../../core/document/document.ts';
 import { countEncodedRevisions } from '../../../core/document/graph/graph-codec.ts';
-import { LargeRevisionGraphCache } from '../../../core/document/graph/large-graph-cache.ts';
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import type { RevisionGraph } from '../../../core/document/graph/revision-graph.ts';
 import type { HlcStamp } from '../../../core/document/hlc-stamp.ts';
 import { readUint48BE, writeUint48BE } from '../../store/keys.ts';
 import { isLargeStoreValue } from '../../store/large-values.ts';
 import type { StoreOperation } from '../../store/store.ts';
+import { LargeRevisionGraphCache } from './large-graph-cache.ts';
 
 const FORMAT = 1;
 const HEAD_FIXED_BYTES = 17;
@@ -65,7 +65,7 @@ const largeGraphs = new LargeRevisionGraphCache();
 const NO_ATTACHMENTS: readonly AttachmentStub[] = [];
 
 export function putDocumentHeadOperation(key: Uint8Array, head: DocumentHead): StoreOperation {
-  const graph = largeGraphs.encode(head.graph);
+  const graph = largeGraphs.encode(head.winner, head.graph);
   const attachments = encodeAttachments(head.attachments);
   const stampBytes = stampLengthOf(head.stamp);
   const winnerLength = head.winner.length;
@@ -100,7 +100,7 @@ export function decodeDocumentHead(id: string, record: Uint8Array): DocumentHead
   const attachmentsStart = graphStart + bytes.readUInt32BE(9);
   const bodyStart = attachmentsStart + bytes.readUInt32BE(13);
   const { deleted, sequence, winner } = decodeDocumentHeadSummary(bytes);
-  const graph = largeGraphs.decode(bytes.subarray(graphStart, attachmentsStart));
+  const graph = largeGraphs.decode(winner, bytes.subarray(graphStart, attachmentsStart));
   const attachments = decodeAttachments(bytes.subarray(attachmentsStart, bodyStart));
   return { id, sequence, graph, winner, deleted, attachments, body: bytes.subarray(bodyStart), stamp };
 }

@@ -95,8 +95,9 @@ export function deleteRemovedRevisionBodies(
   now: RevisionGraph,
 ): void {
   // The remaining nodes keep their order, so one pass over both graphs finds the others.
-  let kept = 0;
-  for (const { stored, revision } of before.nodes) {
+  // Stemming mostly leaves the last of them in its place, and the pass then begins behind it.
+  let kept = now.nodes.at(-1) === before.nodes[now.nodes.length - 1] ? now.nodes.length : 0;
+  for (const { stored, revision } of before.nodes.slice(kept)) {
     if (now.nodes[kept]?.revision === revision) kept += 1;
     else {
       if (stored && revision !== head.winner) batch.setBody(head.id, revision, undefined);
