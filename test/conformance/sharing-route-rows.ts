@@ -135,6 +135,8 @@ const writes: readonly Row[] = [
   ['PUT /db/edited', 'write', 201, body({ _rev: rev })],
   ['PUT /db/replicated?new_edits=false', 'write', 201, body({ _rev: rev })],
   [`DELETE /db/deleted?rev=${rev}`, 'write', 200],
+  ['PATCH /db/doc', 'write', 201, body({ increment: { patches: 1 } })],
+  ['PUT /db/_local/tercet-patched-0', 'write', 201, empty],
   ['COPY /db/doc', 'write', 201, to('copy')],
   ['COPY /db/doc', 'write', 201, to('_local/copy')],
   ['PUT /db/attached/file', 'write', 201, empty],

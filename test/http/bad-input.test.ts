@@ -179,11 +179,11 @@ test('a member called __proto__ is kept like any other and changes nothing else'
 });
 
 test.each([
-  ['PATCH', '/db/doc', 'COPY, DELETE, GET, HEAD, PUT'],
+  ['POST', '/db/doc', 'COPY, DELETE, GET, HEAD, PATCH, PUT'],
   ['DELETE', '/', 'GET, HEAD'],
   ['PATCH', '/db', 'DELETE, GET, HEAD, POST, PUT'],
   ['GET', '/db/_bulk_docs', 'POST'],
-  ['OPTIONS', '/db/doc', 'COPY, DELETE, GET, HEAD, PUT'],
+  ['OPTIONS', '/db/doc', 'COPY, DELETE, GET, HEAD, PATCH, PUT'],
 ])('%s %s is 405 and says what is allowed', async (method, path, allowed) => {
   const reply = await app.request(method, path);
   expect([reply.status, reply.json.error, reply.headers.get('allow')]).toEqual([405, 'method_not_allowed', allowed]);

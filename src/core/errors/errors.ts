@@ -22,6 +22,7 @@ const table = {
   invalid_design_doc: { status: 400, reason: 'The design document is malformed.' },
   compilation_error: { status: 400, reason: 'A function of the design document does not compile.' },
   doc_validation: { status: 400, reason: 'Bad special document member.' },
+  wrong_type: { status: 400, reason: 'A field of the document has another type than the patch needs.' },
   query_parse_error: { status: 400, reason: 'Invalid query parameter.' },
   invalid_operator: { status: 400, reason: 'Invalid operator.' },
   bad_arg: { status: 400, reason: 'Bad argument for a selector operator.' },

@@ -30,6 +30,7 @@ import {
   handleSetReplicationSettings,
 } from './endpoints/database.ts';
 import { handleDatabasesInfo, handleDatabaseUpdatesFeed, handleListDatabases } from './endpoints/databases.ts';
+import { handlePatchDocument } from './endpoints/document-patching.ts';
 import { handleGetDocument } from './endpoints/document-reading.ts';
 import {
   handleCopyDocument,
@@ -293,6 +294,7 @@ export const httpRoutes: HttpRouteTable = {
   document: document('document', {
     GET: handleGetDocument,
     PUT: handlePutDocument,
+    PATCH: handlePatchDocument,
     DELETE: handleDeleteDocument,
     COPY: handleCopyDocument,
   }),

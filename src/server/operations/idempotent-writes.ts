@@ -106,8 +106,13 @@ async function storeRetryFence(caller: Caller, database: Database, edit: Documen
  * the key, so all nodes that make the revision know the same earlier write.
  */
 function withFollowedWrite(caller: Caller, edits: readonly DocumentEdit[]): readonly DocumentEdit[] {
-  const named = edits.length === 1 ? followingKeyPattern.exec(caller.idempotencyKey ?? '') : null;
-  return named ? [{ ...edits[0]!, follows: parseRevision(named[1]!) }] : edits;
+  const follows = edits.length === 1 ? followedWriteOf(caller) : undefined;
+  return follows ? [{ ...edits[0]!, follows }] : edits;
+}
+
+export function followedWriteOf(caller: Caller): RevisionId | undefined {
+  const named = followingKeyPattern.exec(caller.idempotencyKey ?? '');
+  return named ? parseRevision(named[1]!) : undefined;
 }
 
 /**

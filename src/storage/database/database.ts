@@ -108,6 +108,7 @@ import { isStrategySwitchedError, StrategySwitchWriteGate } from './write-gate.t
 import type { RevisionWriteSettings } from './writing/apply-writes.ts';
 import { DatabaseBatchWriter } from './writing/batch-writer.ts';
 import { LocalStoreWritePath, type WriteBatchStorageContext } from './writing/local-store-write-path.ts';
+import { type DocumentPatch, PatchQueue } from './writing/patch-queue.ts';
 import type { MultiDocumentTransaction } from './writing/transaction.ts';
 import {
   type CommitReadyWriteBatch,
@@ -139,6 +140,7 @@ export class Database {
   #repairer: DiskDamageRepairer | undefined;
   #compactor: DatabaseCompactor | undefined;
   #resolver: BackgroundConflictResolver | undefined;
+  #patches: PatchQueue | undefined;
   #counters: DatabaseCounters;
   #designChanges = 0;
   #applySettings!: RevisionWriteSettings & DatabaseSettings;
@@ -249,6 +251,12 @@ export class Database {
   edit(edits: readonly DocumentEdit[], options: DatabaseWriteOptions = {}): Promise<EditOutcome[]> {
     if (this.#writePath.decidesHere?.() === false) return this.#writePath.edit(edits, options);
     return this.gate.pass(() => this.admission.edit(edits, options));
+  }
+
+  /** Changes the document's winner, at the node that decides on writes. @throws TercetError `not_found`, `forbidden`, ... */
+  patch(patch: DocumentPatch, options: DatabaseWriteOptions = {}): Promise<RevisionId> {
+    this.#patches ??= new PatchQueue(this, this.#writePath);
+    return this.#patches.patch(patch, options);
   }
 
   /** Makes all edits or none, and returns their revisions. @throws TercetError `conflict`, `forbidden`, ... */

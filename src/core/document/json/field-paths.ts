@@ -7,10 +7,15 @@ const arrayIndex = /^(?:0|[1-9][0-9]{0,8})$/;
 
 /**
  * Splits a field name at its dots. With a backslash before it, a dot belongs to the name, and a `$` at the beginning
- * does not mean an operator. @throws TercetError `bad_request`
+ * does not mean an operator.
  */
+export function splitFieldPath(field: string): readonly string[] {
+  return field.split(/(?<!\\)\./).map((part) => part.replace(/^\\\$/, '$').replaceAll('\\.', '.'));
+}
+
+/** @throws TercetError `bad_request` for an empty part */
 export function parseFieldPath(field: string): readonly string[] {
-  const parts = field.split(/(?<!\\)\./).map((part) => part.replace(/^\\\$/, '$').replaceAll('\\.', '.'));
+  const parts = splitFieldPath(field);
   if (parts.includes('')) throw failure('bad_request', `Invalid field name: ${field}`);
   return parts;
 }

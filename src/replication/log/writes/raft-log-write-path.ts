@@ -134,8 +134,10 @@ export class RaftDatabaseWritePath implements DatabaseWritePath {
     });
   }
 
-  edit(edits: readonly DocumentEdit[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
+  edit(edits: readonly DocumentEdit[], requested: DatabaseWriteOptions): Promise<EditOutcome[]> {
     const { ack, database, forward, log } = this.#context;
+    // A deposed leader would bring an uncommitted patch back, beside its retry.
+    const options = edits[0]?.patch === undefined ? requested : withAckOnlyAfterCommit(ack(), requested);
     if (options.onBehalfOf !== undefined && !log.isLeading) return forward(edits, options);
     // A deposed leader may bring an earlier attempt back, and under `fields` that attempt then counts (late-revision.ts).
     // This throws for a deleted database, so it comes before the edit begins, whose rejection nobody would handle.

@@ -12,6 +12,7 @@ import { type JsonObject, keysInSourceOrder } from '../../../core/document/json/
 import { failure } from '../../../core/errors/errors.ts';
 import { cachePolicies } from '../../../core/runtime/cache-control.ts';
 import type { Database } from '../../../storage/database/database.ts';
+import { patchReceiptIdPrefix } from '../../../storage/database/writing/patch-attempts.ts';
 import { retryFenceIdPrefix } from '../../../storage/database/writing/retry-fence.ts';
 import { isReadOnlyUser } from '../../operations/document-access.ts';
 import { parseIncomingDocument } from '../../operations/incoming-document.ts';
@@ -118,7 +119,7 @@ export async function authorizeAndWriteLocalDocument(
   const { deleted, id, named } = write;
   const limit = 'readerLocalBytesMax';
   const isOfReader = isReadOnlyUser(exchange, database);
-  if (isOfReader && id.startsWith(retryFenceIdPrefix))
+  if (isOfReader && (id.startsWith(retryFenceIdPrefix) || id.startsWith(patchReceiptIdPrefix)))
     throw failure('forbidden', 'This local document decides whether a write happens, so a reader may not change it.');
   if (write.body.length > limits[limit] && isOfReader)
     throw failure('too_large', `A reader's local document has at most ${limits[limit]} bytes (${limit}).`, { limit });

@@ -86,7 +86,7 @@ export const defaultCorsSettings: CorsSettings = {
     'x-requested-with',
     ...tracingHeaders,
   ],
-  methods: ['GET', 'PUT', 'POST', 'HEAD', 'DELETE', 'COPY'],
+  methods: ['GET', 'PUT', 'POST', 'HEAD', 'DELETE', 'COPY', 'PATCH'],
   maxAgeSeconds: 600,
 };
 

@@ -139,7 +139,7 @@ export const routedDatabaseReferenceHeader = 'tercet-settled-for';
 
 /** Clients that can send only GET and POST name the intended method in a header of a POST. */
 const overriddenMethods: ReadonlyMap<string, string> = new Map([
-  ...['GET', 'PUT', 'DELETE', 'COPY'].map((method) => [method, method] as const),
+  ...['GET', 'PUT', 'PATCH', 'DELETE', 'COPY'].map((method) => [method, method] as const),
   // An answer to a POST has a body, so HEAD becomes GET.
   ['HEAD', 'GET'],
 ]);

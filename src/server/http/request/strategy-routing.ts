@@ -221,6 +221,7 @@ export function classifyReadOrWrite({ method, segments, takeOver }: ClientExchan
       return isBelowDesign || readingPosts.has(second) ? 'read' : 'write';
     }
     case 'PUT':
+    case 'PATCH':
     case 'DELETE':
     case 'COPY':
       return 'write';

@@ -18,8 +18,8 @@ export async function beginWriteTrace(exchange: ClientExchange, document: string
   // A node that forwards the request puts the id of its trace into the header.
   const from = isFirst ? undefined : exchange.header(forwardedByNodeHeader);
   if (!isFirst && from === undefined) throw failure('bad_request', '`Tercet-Trace` must be on or off.');
-  if (!['PUT', 'DELETE'].includes(exchange.method) || !/^(_design\/|[^_])/.test(document))
-    throw failure('bad_request', 'A trace follows one document: use PUT or DELETE with its id in the path.');
+  if (!['PUT', 'PATCH', 'DELETE'].includes(exchange.method) || !/^(_design\/|[^_])/.test(document))
+    throw failure('bad_request', 'A trace follows one document: use PUT, PATCH or DELETE with its id in the path.');
   const id = isFirst ? await traces.begin({ database: segments[0] ?? '', document }) : requested;
   headers[writeTraceHeaderName] = id;
   const recordHop = (direction: 'sent' | 'arrived', kind: 'forward' | 'reply', peer: string) =>

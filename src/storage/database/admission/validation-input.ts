@@ -15,6 +15,7 @@ import { TercetError } from '../../../core/errors/errors.ts';
 import type { DocumentEdit, ReplicatedRevision } from '../model.ts';
 import type { DocumentHead } from '../storage/records.ts';
 import {
+  applyDocumentEdit,
   createAncestorAttachmentFinder,
   prepareDocumentEdit,
   type RevisionWriteSettings,
@@ -37,6 +38,8 @@ export function validationInputForEdit(
   const prepared = prepareDocumentEdit(batch, edit, settings);
   if (prepared.kind !== 'valid') return undefined;
   const { head, made } = prepared;
+  // The next patch of a chain replaces this revision, and is validated in the same call. The batch is thrown away.
+  if (edit.patch !== undefined) applyDocumentEdit(batch, { ...edit, author: undefined }, settings);
   const { base: revision, deleted, id } = edit;
   const path = revision && { start: generationOf(revision), ids: [revisionDigestOf(revision)] };
   return {

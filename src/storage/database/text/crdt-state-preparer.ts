@@ -121,6 +121,7 @@ export function* attachCrdtPreparerToEdits(
       author,
       passed,
       sides,
+      patch: edit.patch,
       states,
     };
     yield own satisfies Record<keyof DocumentEdit, unknown>;

@@ -37,6 +37,8 @@ import type { WriteBatch } from './write-batch.ts';
 
 /** A creation may have replaced a tombstone. At most this many tombstones with a child are tried as its base. */
 const RESURRECTIONS_MAX = 16;
+/** So many hex digits of a patch's key begin the digest of its revision. Flags come behind them. */
+const patchTagLength = 16;
 
 interface EditWithBase {
   readonly edit: DocumentEdit;
@@ -87,8 +89,23 @@ export function buildRevisionFromEdit(
     attachmentDigests: stubs.map((stub) => [stub.name, stub.blob] as const),
     idempotencyKey: keyOfEdit(batch, edit, settings) ?? keyUnderFieldRules(batch, parents),
   };
-  const revision = deriveRevisionId(content, revisionDigestUnderRules(settings.digest, batch.fieldRules));
+  const digest = edit.patch === undefined ? settings.digest : digestWithPatchTag(settings.digest, edit.idempotencyKey!);
+  const revision = deriveRevisionId(content, revisionDigestUnderRules(digest, batch.fieldRules));
   return { kind: 'made', revision, parents, stubs, body };
+}
+
+function digestWithPatchTag(digest: DigestFunction, key: string): DigestFunction {
+  return (...bytes) => key.slice(0, patchTagLength) + digest(...bytes).slice(patchTagLength);
+}
+
+/** Compares one character of most ids, and neither reads a body nor computes a digest. A key is as long as a digest. */
+export function findRevisionOfPatch({ nodes }: RevisionGraph, key: string): RevisionId | undefined {
+  const [tag, first] = [key.slice(0, patchTagLength), key.charCodeAt(0)];
+  for (const { revision } of nodes) {
+    const at = revision.length - key.length;
+    if (revision.charCodeAt(at) === first && revision.startsWith(tag, at)) return revision;
+  }
+  return undefined;
 }
 
 export function isLastWriteWins(batch: WriteBatch, settings: RevisionCreationSettings): boolean {
@@ -164,8 +181,10 @@ export function findIdempotentEditOutcome(
   edit: DocumentEdit,
   settings: RevisionCreationSettings,
 ): EditOutcome | undefined {
-  if (edit.idempotencyKey === undefined) return undefined;
   const { graph } = head;
+  if (edit.patch === 'repeated' && findRevisionGraphNode(graph, edit.base!) !== undefined)
+    return { kind: 'written', id: edit.id, revision: edit.base! };
+  if (edit.idempotencyKey === undefined || edit.patch !== undefined) return undefined;
   for (const base of edit.base === undefined ? basesOfCreation(head) : [edit.base]) {
     if (base !== undefined && findRevisionGraphNode(graph, base) === undefined) continue;
     const made = buildRevisionFromEdit(batch, head, { edit, base }, settings);
@@ -225,7 +244,7 @@ export function wouldRecogniseRepetition(
 }
 
 /** Whether the history of a revision above this generation breaks off before it. */
-function hasGapAbove(graph: RevisionGraph, generation: number): boolean {
+export function hasGapAbove(graph: RevisionGraph, generation: number): boolean {
   const isMissing = (parent: RevisionId) => findRevisionGraphNode(graph, parent) === undefined;
   return graph.nodes
     .slice(0, countRevisionsAboveGeneration(graph.nodes, generation))
