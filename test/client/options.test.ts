@@ -84,6 +84,7 @@ const onDatabase: Readonly<Record<Exclude<keyof Database<Item>, 'key' | 'name'>,
   remove: ({ a, items }, given) => items.remove({ _id: a.id, _rev: a.rev }, given),
   bulk: ({ items }, given) => items.bulk([{ n: 3 }], given),
   update: ({ items }, given) => items.update('a', () => ({ n: 3 }), given),
+  patch: ({ items }, given) => items.patch('a', { set: { n: 3 } }, given),
   all: ({ items }, given) => collect(items.all(given)),
   find: ({ items }, given) => items.find({}, given).page(),
   // A live query outlasts every deadline that it takes.

@@ -4,7 +4,9 @@ import { compareRevisions, type RevisionId } from '../../core/document/graph/rev
 import { canonicalStoredJson } from '../../core/document/json/canonical-json.ts';
 import {
   ConflictError,
+  hasHttpStatus,
   invalidCallError,
+  RequestError,
   rethrowAfterWrite,
   toFailedBulkWriteOutcome,
   undefinedIfNotFound,
@@ -24,7 +26,7 @@ import { generateAscendingId } from './ids/random-ids.ts';
 import { idAndRevisionOf } from './input/id-and-revision.ts';
 import { checkDocumentIsJson } from './input/json-checks.ts';
 import { checkCallOptions, writeCallOptionNames } from './input/options.ts';
-import { validateDocumentBySchema } from './input/schema.ts';
+import { validateDocumentBySchema, validatePatchBySchema } from './input/schema.ts';
 import type { DatabaseChangeWatcher } from './live/database-change-watcher.ts';
 import { followRemoteChanges } from './live/feeds.ts';
 import { followRemoteQuery } from './live/live-query.ts';
@@ -62,6 +64,7 @@ import type {
   Id,
   ListOptions,
   New,
+  Patch,
   Query,
   ReadOptions,
   Rev,
@@ -93,6 +96,8 @@ type Named = { readonly _id?: Id; readonly _rev?: unknown };
 const couchReadOptions =
   'attachments att_encoding_info atts_since deleted_conflicts latest local_seq meta open_revs revs revs_info';
 
+const patchedDocumentsMax = 1_000;
+
 /** The calls of one database, made by `connect(…).database(name)`. A call refuses an option that the database's strategy does not have. */
 export class DatabaseClient<Body extends object> {
   /** Equal for the same database of the same client or of one that was connected alike, for caches and lists of dependencies. */
@@ -100,6 +105,8 @@ export class DatabaseClient<Body extends object> {
   readonly name: string;
   readonly #target: DatabaseClientDependencies & DatabaseNameAndCallExecutor;
   readonly #schema: Schema<unknown> | undefined;
+  /** The last patch of each document. A node needs the history only from there on to judge the retry of the next one. */
+  readonly #patched = new Map<Id, Rev>();
   #strategy: string | undefined;
   #readsLinearizably = false;
 
@@ -269,6 +276,32 @@ export class DatabaseClient<Body extends object> {
         await backOffAfterConflict(conflicts, left());
       }
     });
+  }
+
+  /**
+   * Changes fields of a document in one request, whatever its revision is. Under one leader the change is atomic. Other fields and
+   * attachments stay. An `idempotencyKey` needs a single-leader database.
+   * @throws RequestError 404 when there is no such document, 400 `wrong_type` when a field does not fit its change
+   * @example await posts.patch('hello', { set: { 'author.name': 'Anna' }, unset: ['draft'], increment: { views: 1 } });
+   */
+  async patch(id: Id, patch: Patch<Body>, options: WriteOptions = {}): Promise<Written> {
+    checkCallOptions(options, writeCallOptionNames);
+    checkDocumentIsJson(patch);
+    const { calls, database, previousWrites } = this.#target;
+    const hasKey = options.idempotencyKey !== undefined;
+    const body = calls.stringify({ ...patch, ...(hasKey ? { remember_key: true } : { after: this.#patched.get(id) }) });
+    if (this.#schema) await validatePatchBySchema(this.#schema, calls.parse(body));
+    const request = { method: 'PATCH', path: `/${documentUrlPath(id)}`, body };
+    const send = (key?: string) => this.#write(request, key ? { ...options, idempotencyKey: key } : options);
+    const written = await (hasKey ? send() : previousWrites.write(database, id, send)).catch((error) => {
+      if (!hasHttpStatus(error, 405)) throw error;
+      const reason =
+        '"patch" needs nodes newer than Tercet 0.5.0, and proxies that pass PATCH. Use "update" until then.';
+      throw new RequestError(405, error.error, reason, error.writeOutcome);
+    });
+    if (this.#patched.size >= patchedDocumentsMax) this.#patched.clear();
+    this.#patched.set(id, written.rev);
+    return written;
   }
 
   /**

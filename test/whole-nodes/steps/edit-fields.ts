@@ -4,6 +4,7 @@
  */
 
 import type { SeededRandom } from '../../../simulation/random.ts';
+import type { DatabaseClient } from '../../../src/sdk/client/client.ts';
 import { deviceOf } from '../devices.ts';
 import { clientOf, drawWriter, orError, outcomeOf } from '../edits.ts';
 import { applyCardChange, type CardChange, type CardRevision, cardId } from '../model/card.ts';
@@ -32,6 +33,16 @@ function begin(random: SeededRandom, { card, documents }: Database, read: CardRe
   return { change, write, told: `${write.token} ${Object.values(change).join(' ')} on ${read._rev}` };
 }
 
+/** A vote goes as a patch if the person has read an odd generation. */
+function patchOf(
+  calls: Pick<DatabaseClient<Record<string, unknown>>, 'patch'>,
+  { _rev = '0' }: CardRevision,
+  change: CardChange,
+) {
+  if (change.kind !== 'vote' || Number.parseInt(_rev, 10) % 2 === 0) return undefined;
+  return calls.patch(cardId, { increment: { votes: change.difference } });
+}
+
 /** The node takes the first write, but its answer does not arrive. */
 function losingFirstAnswer(send: typeof fetch): typeof fetch {
   let isLost = false;
@@ -53,10 +64,12 @@ async function editWithClient(world: World, random: SeededRandom, database: Data
   const read = (found ?? { _id: cardId }) as CardRevision;
   await world.time.wait(random.pick([1, 1, 20, 2_000]));
   const { change, told, write } = begin(random, database, read);
+  const isUpdate = change.kind === 'vote' && random.chance(0.5);
   const result = await orError<unknown>(
-    change.kind === 'vote' && random.chance(0.5)
-      ? calls.update(cardId, (card) => applyCardChange({ ...card, _id: cardId }, change))
-      : calls.put(applyCardChange(read, change)),
+    patchOf(calls, read, change) ??
+      (isUpdate
+        ? calls.update(cardId, (card) => applyCardChange({ ...card, _id: cardId }, change))
+        : calls.put(applyCardChange(read, change))),
   );
   database.documents.end(write, outcomeOf(result));
   world.say(`${who}: ${told} is ${write.outcome}: ${result instanceof Error ? result : JSON.stringify(result)}`);
@@ -67,7 +80,7 @@ async function editOnDevice(world: World, random: SeededRandom, database: Databa
   if (replica.sync.state === 'connecting' && random.chance(0.5)) await world.time.wait(300);
   const read = ((await replica.get(cardId)) ?? { _id: cardId }) as CardRevision;
   const { change, told, write } = begin(random, database, read);
-  const result = await orError(replica.put(applyCardChange(read, change)));
+  const result = await orError(patchOf(replica, read, change) ?? replica.put(applyCardChange(read, change)));
   if (result instanceof Error) database.documents.end(write, 'refused');
   else expectSynced(write);
   world.say(`${who} (${replica.sync.state}): ${told}: ${result instanceof Error ? result : result.rev}`);

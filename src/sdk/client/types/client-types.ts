@@ -4,6 +4,7 @@ import type { FieldRules } from '../../../core/document/merge/field-rules.ts';
 import type { LeaderlessSettings } from '../../../core/leaderless/leaderless-settings.ts';
 import type { TokenSource } from '../requests/tokens.ts';
 
+export type { Patch } from './patch-types.ts';
 export type { Selector } from './selector-types.ts';
 
 declare const kind: unique symbol;

@@ -1,14 +1,19 @@
 /** Implements the HTTP client's calls (`get`, `put`, `find`…) on the browser's offline replica, for `tercet/device`. */
 
+import type { JsonObject } from '../../../core/document/json/json-values.ts';
+import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
+import { applyPatch, parsePatch } from '../../../core/document/patch.ts';
+import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
 import type { Database } from '../../client/client.ts';
 import { ConflictError, toFailedBulkWriteOutcome } from '../../client/client-errors.ts';
 import { DocumentWriteQueue } from '../../client/documents/document-write-queue.ts';
 import { randomHex } from '../../client/ids/random-ids.ts';
 import { idAndRevisionOf } from '../../client/input/id-and-revision.ts';
+import { checkDocumentIsJson } from '../../client/input/json-checks.ts';
 import { attachmentUrlPath } from '../../client/requests/url-paths.ts';
 import type { ChangesOptions, New, Query, WriteOptions, Written } from '../../client/types/client-types.ts';
 import { deviceEntryLiveLeaves, findRevisionInDeviceEntry, presentRevisionOf } from '../core/document-entry.ts';
-import { parentRevisionsForEdit } from '../core/edits.ts';
+import { canonicalDocumentBodyOf, parentRevisionsForEdit } from '../core/edits.ts';
 import { applyOwnEdit } from '../core/own-edits.ts';
 import { loadAttachmentContent } from '../sync/attachment-contents.ts';
 import { followDeviceChanges } from './changes.ts';
@@ -17,6 +22,9 @@ import { checkBodyInView, type DeviceDatabaseView } from './database-views.ts';
 import {
   checkDeviceCallOptions,
   checkDeviceDocumentId,
+  documentNotFoundError,
+  rethrowAsRequestError,
+  serializeDocumentBody,
   unsupportedOnDeviceError,
   updateConflictError,
 } from './input-checks.ts';
@@ -59,6 +67,13 @@ export function createDeviceDocumentCalls<Body extends object>(
   ): Promise<Written> {
     checkDeviceDocumentId(document._id!);
     return write({ ...parseDocumentWrite(document), ...manner }, options, store);
+  }
+
+  /** A program reads long numbers rounded. So the stored text counts, unless `upgrade` changes the document. */
+  function exactBodyOf(id: string, version: SyncedRevision): JsonObject {
+    const shown = JSON.parse(JSON.stringify(database.parseDocument(id, version)));
+    const isUpgraded = canonicalDocumentBodyOf(shown) !== canonicalDocumentBodyOf(JSON.parse(version.body));
+    return isUpgraded ? shown : parseStoredJson(version.body);
   }
 
   const get: Calls<Body>['get'] = async (id, options = {}) => {
@@ -124,6 +139,26 @@ export function createDeviceDocumentCalls<Body extends object>(
             // `get` would reject if the database was closed during the write.
             const version = findRevisionInDeviceEntry(database.link.replica.pages.entry(id), rev);
             return version && database.documentOf(id, version);
+          } catch (error) {
+            if (!(error instanceof ConflictError)) throw error;
+          }
+        }
+      });
+    },
+
+    async patch(id, given, options = {}) {
+      checkDeviceDocumentId(id);
+      checkDocumentIsJson(given);
+      const patch = rethrowAsRequestError(() => parsePatch(JSON.parse(JSON.stringify(given ?? null))));
+      const store = database.writer();
+      return writeQueue.run(id, { ...options, deadlineMs: options.deadlineMs ?? deviceDeadlineMsDefault }, async () => {
+        for (;;) {
+          const [winner] = deviceEntryLiveLeaves(await entryOf(id));
+          if (!winner) throw documentNotFoundError(id);
+          const body = serializeDocumentBody(() => applyPatch(exactBodyOf(id, winner), patch));
+          const attachments = (winner.attachments ?? []).map(({ name }) => [name, {}] as const);
+          try {
+            return await write({ id, base: winner.rev, body, deleted: false, attachments }, options, store);
           } catch (error) {
             if (!(error instanceof ConflictError)) throw error;
           }

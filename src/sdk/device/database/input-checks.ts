@@ -1,6 +1,6 @@
 /** Validates ids, bodies and options in calls to the browser replica, so that no node refuses the write much later. */
 
-import { isJsonObject } from '../../../core/document/json/json-values.ts';
+import { isJsonObject, type JsonObject } from '../../../core/document/json/json-values.ts';
 import { ConflictError, invalidCallError, RequestError } from '../../client/client-errors.ts';
 import { checkDocumentIsJson } from '../../client/input/json-checks.ts';
 import { checkCallOptions } from '../../client/input/options.ts';
@@ -32,7 +32,11 @@ export function validateAndSerializeDocument(document: unknown): string {
   const unknown = Object.keys(document).find((name) => unknownField.test(name));
   if (unknown) throw invalidCallError(`Bad special document member: ${unknown}`, 'doc_validation');
   checkDocumentIsJson(document);
-  const body = rethrowAsRequestError(() => canonicalDocumentBodyOf(JSON.parse(JSON.stringify(document))));
+  return serializeDocumentBody(() => JSON.parse(JSON.stringify(document)));
+}
+
+export function serializeDocumentBody(build: () => JsonObject): string {
+  const body = rethrowAsRequestError(() => canonicalDocumentBodyOf(build()));
   if (3 * body.length > documentBytesMax && encodeUtf8(body).length > documentBytesMax)
     throw new RequestError(413, 'document_too_large', `The limit is ${documentBytesMax} bytes.`, 'did_not_happen');
   return body;

@@ -14,6 +14,7 @@ import type {
   Doc,
   Id,
   New,
+  Patch,
   ReadOptions,
   Rev,
   Stored,
@@ -79,6 +80,13 @@ export interface ClientCallsOnDevice<Body extends object> extends Pick<Database<
     change: (now: Doc<Body> | undefined) => Body | undefined | Promise<Body | undefined>,
     options?: LocalWrite,
   ): Promise<Doc<Body> | undefined>;
+  /**
+   * Changes fields of a document on this device. The result syncs like any edit, so the increments of several devices add up only in
+   * a field with the rule `counter`.
+   * @throws RequestError 404 when the device has no such document, 400 `wrong_type` when a field does not fit its change
+   * @example await notes.patch('hello', { set: { text: 'second' }, increment: { edits: 1 } });
+   */
+  patch(id: Id, patch: Patch<Body>, options?: LocalWrite): Promise<Written>;
   /**
    * Replaces all sides of a conflict by one of them, or by a merged document. It does not wait until a node has the result.
    * @throws ConflictError when the device has a side that `conflict` does not show
