@@ -3,6 +3,7 @@
 import type { SeededRandom } from '../../simulation/random.ts';
 import { connect, TercetError } from '../../src/sdk/client/client.ts';
 import type { Revision, Write } from './model/documents.ts';
+import { ClientSockets, firstSeedWithSockets } from './sockets.ts';
 import { credentialsOf, type Database, type Person, type World } from './world.ts';
 
 /** Few documents, so that people meet in them. */
@@ -22,16 +23,22 @@ export function editOf(random: SeededRandom, read: Revision, { token }: Write): 
 
 /**
  * The typed client of a person, who knows one node or all of them.
- * @param disturb gives the client a worse network
+ * @param disturb gives the client a worse network, and keeps it on HTTP
  */
-export function clientOf(world: World, random: SeededRandom, person: Person, disturb = (send: typeof fetch) => send) {
+export function clientOf(
+  world: World,
+  random: SeededRandom,
+  person: Person,
+  disturb?: (send: typeof fetch) => typeof fetch,
+) {
   const { urls } = world.cluster;
   const known = random.sample(urls, random.chance(0.6) ? 1 : urls.length);
-  const options = { credentials: credentialsOf(person), fetch: disturb(world.fetchOf(person)), strict: true };
-  return {
-    tercet: connect(known, { ...options, deadlineMs: 10_000 }),
-    who: `${person} at ${known.map((url) => url.slice(7, 9))}`,
-  };
+  const send = world.fetchOf(person);
+  const options = { credentials: credentialsOf(person), fetch: disturb?.(send) ?? send, strict: true };
+  const tercet = connect(known, { ...options, deadlineMs: 10_000 });
+  if (world.seed >= firstSeedWithSockets && !disturb)
+    world.keep('sockets', () => new ClientSockets(world)).offerTo(tercet);
+  return { tercet, who: `${person} at ${known.map((url) => url.slice(7, 9))}` };
 }
 
 /** The result of a client's call, or the error that the manual tells programs to expect. */

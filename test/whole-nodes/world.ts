@@ -50,6 +50,7 @@ export function credentialsOf(who: Person | 'admin') {
 }
 
 export class World {
+  readonly seed: number;
   readonly time: HeldTime;
   readonly network: Network;
   readonly surroundings: Surroundings;
@@ -77,6 +78,7 @@ export class World {
 
   constructor(time: HeldTime, seed: number, { regions }: Layout, directory: string, { hasLevelDb = false } = {}) {
     const random = new SeededRandom(seed);
+    this.seed = seed;
     this.time = time;
     this.contact = new Contact(time.monotonic);
     this.directory = directory;
@@ -155,23 +157,34 @@ export class World {
   /** The `fetch` of a person's programs. The model sees each answer. */
   fetchOf(who: Person | 'admin'): typeof fetch {
     return async (url, init) => {
-      this.#requireOnline(who);
-      const request = `${init?.method ?? 'GET'} ${url}`;
-      const [, name, rest] = new URL(String(url)).pathname.split('/');
-      const isGuarded = who !== 'admin' && rest !== '_join';
-      const rights = isGuarded ? this.databases.find((database) => database.name === name)?.rights : undefined;
-      const succeeded = rights?.watch(who, request);
-      const { address, answered } = this.#auditLog.watch(credentialsOf(who).name, new URL(String(url)), init ?? {});
+      const judge = this.watchRequest(who, init?.method ?? 'GET', String(url));
+      const target = new URL(String(url));
+      const { address, answered } = this.#auditLog.watch(credentialsOf(who).name, target, init ?? {});
       const answer = await this.cluster.fetch(url, { ...init, remoteAddress: address });
+      judge(answer, answer.status === 500 ? await answer.clone().text().catch(String) : '');
       try {
-        if (answer.ok) succeeded?.();
-        if (answer.status === 500)
-          throw new BrokenPromise('no request gets 500', `${request}: ${await answer.clone().text()}`);
         answered(answer);
       } catch (error) {
         this.fail(error);
       }
-      return name === '_news' && answer.ok ? this.#watchBatches(who, init?.body, answer) : answer;
+      return target.pathname === '/_news' && answer.ok ? this.#watchBatches(who, init?.body, answer) : answer;
+    };
+  }
+
+  /** To be called before a request or a socket's call. @returns a function that judges the answer @throws if the person is offline */
+  watchRequest(who: Person | 'admin', method: string, url: string) {
+    this.#requireOnline(who);
+    const [, name, rest] = new URL(url).pathname.split('/');
+    const isGuarded = who !== 'admin' && rest !== '_join';
+    const rights = isGuarded ? this.databases.find((database) => database.name === name)?.rights : undefined;
+    const succeeded = rights?.watch(who, `${method} ${url}`);
+    return ({ ok, status }: Pick<Response, 'ok' | 'status'>, text: string): void => {
+      try {
+        if (ok) succeeded?.();
+        if (status === 500) throw new BrokenPromise('no request gets 500', `${method} ${url}: ${text}`);
+      } catch (error) {
+        this.fail(error);
+      }
     };
   }
 
