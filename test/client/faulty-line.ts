@@ -28,7 +28,7 @@ export class FaultyLine {
   to(node: typeof fetch): typeof fetch {
     return async (url, init = {}) => {
       const { pathname } = new URL(String(url));
-      if (pathname === '/_line') return this.#take((await new Response(init.body).json()) as Order);
+      if (pathname === '/_line') return this.take((await new Response(init.body).json()) as Order);
       const waiting = [...this.#faults].find(([path, faults]) => pathname.startsWith(path) && faults.length > 0);
       const fault = init.method === 'OPTIONS' ? undefined : waiting?.[1].shift();
       if (fault === 'refuse') throw new TypeError('refused');
@@ -48,7 +48,7 @@ export class FaultyLine {
     };
   }
 
-  #take({ faults = [], freeze, path = '' }: Order): Response {
+  take({ faults = [], freeze, path = '' }: Order): Response {
     const unmet = this.#faults.get(path)?.length ?? 0;
     this.#faults.set(path, [...faults]);
     if (freeze) this.#freezes += 1;

@@ -1,6 +1,6 @@
-/** The cases of cases.ts: in the process, over HTTP, and with three nodes. */
+/** The cases of cases.ts: in the process, over HTTP, with three nodes, and over their sockets. */
 
-import { afterAll, beforeAll, describe, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import type { Address } from '../../src/sdk/client/client.ts';
 import { openTestCluster } from '../../src/testing.ts';
@@ -8,9 +8,11 @@ import { casesOfRun } from '../runner/cases.ts';
 import { cases } from './cases.ts';
 import { FaultyLine, serve } from './faulty-line.ts';
 import { admin, Scene } from './scene.ts';
+import { SocketScene } from './socket-scene.ts';
 
 const names = Object.keys(cases);
 const opened: { close(): unknown }[] = [];
+let urls: readonly string[];
 let ways: Readonly<Record<'in the process' | 'over HTTP' | 'with three nodes', readonly Address[]>>;
 
 async function served(answer: typeof fetch): Promise<string> {
@@ -28,6 +30,7 @@ beforeAll(async () => {
   const alone = await openNode({ ...options, memory: true, listen: false });
   const cluster = await openTestCluster(options);
   opened.push(alone, cluster);
+  urls = cluster.urls;
   const line = new FaultyLine();
   const behindLine = (node: TercetNode) => served(line.to(node.fetch));
   ways = {
@@ -49,3 +52,11 @@ describe.each(casesOfRun<keyof typeof ways>(['with three nodes'], ['in the proce
     });
   },
 );
+
+describe('the client over sockets', () => {
+  it.each(names)('%s', async (name) => {
+    const scene = await SocketScene.open(urls);
+    await cases[name]!(scene);
+    expect(scene.answeredCalls).toBeGreaterThan(0);
+  });
+});
