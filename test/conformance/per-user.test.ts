@@ -6,6 +6,7 @@ import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { openEditor } from '../end-to-end/live-editors.ts';
 import { freePorts } from '../network/ports.ts';
+import { callOverSocket } from '../socket/raw-socket.ts';
 import { eventually, openWorld, type Reply } from './replication-world.ts';
 
 const world = openWorld();
@@ -94,6 +95,8 @@ test('a stranger gets no position, which would tell when a user writes', async (
     [401, null],
     [404, null],
   ]);
+  const call = await callOverSocket(nodes[1]!, `GET ${path.replace('_changes', 'note')}`);
+  expect(call).toEqual({ status: 401, shown: expect.not.stringMatching(/tercet-position/i) });
 });
 
 test('with `delete_dbs`, a user who is deleted and created again begins with an empty database', async () => {

@@ -51,6 +51,7 @@ const reading = (need: Need, ...paths: string[]): Row[] => paths.map((path) => [
 
 const ofServer: readonly Row[] = [
   ...reading('nothing', '/', '/_up', '/_uuids', '/_session', '/livez', '/readyz'),
+  ['GET /_calls', 'nothing', 426],
   ['GET /_console', 'nothing', 302],
   ['GET /_utils', 'nothing', 302, { headers: { accept: 'text/html' } }],
   ['POST /_session', 'nothing', 200, body({ name: 'root', password: 'word' })],

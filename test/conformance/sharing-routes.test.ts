@@ -1,14 +1,17 @@
 /**
  * Every route is tried by every kind of person, in each strategy. A refused request goes to all nodes, changes nothing and shows
  * nothing. Each other request succeeds, which also shows that the refused ones were valid. No shared cache may store any answer.
+ * The requests that a client may send over its socket go through that door too.
  */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { socketOperationOf } from '../../src/core/calls/socket-protocol.ts';
 import type { ReplicationStrategyName } from '../../src/core/config/strategies.ts';
 import type { TercetNode } from '../../src/node.ts';
 import type { EndpointsByMethod, HttpRouteTable } from '../../src/server/http/request/router.ts';
 import { httpRoutes } from '../../src/server/http/routes.ts';
 import { casesOfRun } from '../runner/cases.ts';
+import { callOverSocket } from '../socket/raw-socket.ts';
 import {
   markerWord,
   type Need,
@@ -38,6 +41,17 @@ const fewerKinds = casesOfRun<Kind>(
   ['a removed manager', 'a reader', 'a manager'],
   ['somebody who is not signed in', 'a stranger', 'a writer', 'an admin of the database', 'a server admin'],
 );
+
+const rowsByDoor = {
+  HTTP: rows,
+  'a socket': rows.filter(([line]) => {
+    const [method = '', path = ''] = line.split(/ \/|\?/);
+    return socketOperationOf(method, path.split('/')) !== undefined;
+  }),
+};
+type Door = keyof typeof rowsByDoor;
+/** A node may leave these rows to HTTP. */
+const declinable = /\?(?!rev=)|_design|_find/;
 
 /** With four nodes, one has no replica of a leaderless database. Regions change only the way of multi-leader writes. */
 const layouts = [
@@ -77,7 +91,7 @@ describe.each(layouts)('%s', (_, regions, strategies) => {
   afterAll(() => world.close());
 
   /** A new database with its content, and a person of this kind. */
-  async function stage(strategy: ReplicationStrategyName, kind: Kind) {
+  async function stage(strategy: ReplicationStrategyName, kind: Kind, door: Door) {
     const [maker, other] = [world.person(), world.person()];
     const db = await world.create(maker, strategy);
     const invite = (secret: string, right: string) =>
@@ -117,6 +131,11 @@ describe.each(layouts)('%s', (_, regions, strategies) => {
 
     async function send([line, , , { body, headers } = {}]: Row, node: TercetNode) {
       const [method = '', path = ''] = fill(line.replace(' /db', ' /{db}')).split(' ');
+      if (door === 'a socket') {
+        const called = await callOverSocket(node, `${method} ${path}`, body, who && world.loginOf(who));
+        if (called !== undefined) return called;
+        expect(line + JSON.stringify(body)).toMatch(declinable);
+      }
       const answer = await node.fetch(path, {
         method,
         redirect: 'manual',
@@ -167,8 +186,9 @@ describe.each(layouts)('%s', (_, regions, strategies) => {
 
   describe.each(strategies)('in a %s database', (strategy) => {
     const tried = strategy === 'single-leader' ? (Object.keys(kinds) as Kind[]) : fewerKinds;
-    test.each(tried)('%s gets what the right allows, and no more', async (kind) => {
-      const { db, hidden, send } = await stage(strategy, kind);
+    const cases = tried.flatMap((kind) => (Object.keys(rowsByDoor) as Door[]).map((door) => [kind, door] as const));
+    test.each(cases)('%s gets what the right allows over %s, and no more', async (kind, door) => {
+      const { db, hidden, send } = await stage(strategy, kind, door);
       const has = (need: Need) => needs.indexOf(kinds[kind]) >= needs.indexOf(need);
       const secret = [...(has('read') ? [] : hidden), ...(has('manage') ? [] : [sha256(secrets.open)])];
       const wrong: string[] = [];
@@ -180,7 +200,7 @@ describe.each(layouts)('%s', (_, regions, strategies) => {
       }
 
       const before = await stateOf(db);
-      for (const row of rows.filter(([, need]) => !has(need))) {
+      for (const row of rowsByDoor[door].filter(([, need]) => !has(need))) {
         // As in CouchDB, a request for server admins gets 401 also from a signed-in person.
         // Only the body tells a switch from a change of settings, which is for the admins of the database.
         const need = row[0] === 'PUT /db/_replication' && !has('admin') ? 'admin' : row[1];
@@ -191,7 +211,7 @@ describe.each(layouts)('%s', (_, regions, strategies) => {
       expect(await stateOf(db)).toEqual(before);
 
       const node = await farthestNode(db);
-      for (const row of rows.filter((row) => has(row[1]) && row !== removalOfNode)) {
+      for (const row of rowsByDoor[door].filter((row) => has(row[1]) && row !== removalOfNode)) {
         const [, , status, { only = strategy } = {}] = row;
         await check(row, node, only === strategy ? status : 400, secret);
       }

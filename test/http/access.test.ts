@@ -1,7 +1,8 @@
-/** Who may do what over HTTP, with admins set: server admins, database admins, members, users, strangers. */
+/** Who may do what over HTTP and the socket, with admins set: server admins, database admins, members, users, strangers. */
 
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { startTestApp, type TestApp } from '../conformance/http-app.ts';
+import { callOverSocket } from '../socket/raw-socket.ts';
 
 let app: TestApp;
 
@@ -61,6 +62,9 @@ test.each([
   ['DELETE', '/none', [404, 401, 401, 401, 401]],
   ['GET', '/db', [200, 200, 200, 403, 401]],
   ['GET', '/db/doc', [200, 200, 200, 403, 401]],
+  ['PUT', '/db/doc', [409, 409, 409, 403, 401]],
+  ['DELETE', '/db/doc', [409, 409, 409, 403, 401]],
+  ['POST', '/db', [201, 201, 201, 403, 401]],
   ['GET', '/db/_all_docs', [200, 200, 200, 403, 401]],
   ['GET', '/db/_changes', [200, 200, 200, 403, 401]],
   ['GET', '/db/_local_docs', [200, 200, 200, 403, 401]],
@@ -101,6 +105,10 @@ test.each([
     statuses.push((await app.request(method, path, body, headers)).status);
   }
   expect(statuses).toEqual(expected);
+  const line = `${method} ${path}`;
+  const isTaken = path === '/db/doc' || line === 'POST /db';
+  for (const [at, headers] of Object.values(who).entries())
+    expect((await callOverSocket(app, line, body, headers))?.status).toBe(isTaken ? expected[at] : undefined);
 });
 
 test('only database admins write design documents, one by one and in bulk', async () => {
@@ -307,6 +315,16 @@ test('who guesses too often is told when to ask again', async () => {
   }
   expect(reply.status).toBe(429);
   expect(reply.headers.get('retry-after')).toMatch(/^[1-9]\d*$/);
+});
+
+test('guesses over sockets count at both doors', async () => {
+  await addUser('lee', 'l');
+  const guess = (attempt: number) => callOverSocket(app, 'GET /db/doc', undefined, basic('lee', `guess ${attempt}`));
+  let answer = await guess(0);
+  expect(answer?.status).toBe(401);
+  for (let attempt = 1; attempt <= 10 && answer?.status === 401; attempt += 1) answer = await guess(attempt);
+  expect(answer).toEqual({ status: 429, shown: expect.stringMatching(/"retry-after","[1-9]/i) });
+  expect((await app.request('GET', '/', undefined, basic('lee', 'guess'))).status).toBe(429);
 });
 
 test('hundreds of users come in one request, each with a password', async () => {

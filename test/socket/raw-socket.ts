@@ -61,3 +61,10 @@ export async function openRawSocket(node: string, options: ClientOptions = {}) {
       new Promise<Response | undefined>((resolve) => socket.send(recordOf(waiting.push(resolve) - 1, call))),
   };
 }
+
+/** One call, such as `PUT /shop/lamp`, on a socket of its own. `shown` has the headers and the body. Undefined: declined. */
+export async function callOverSocket(node: { readonly url: string }, line: string, body?: unknown, headers = {}) {
+  const [method = '', url = ''] = line.split(' ');
+  const answer = await (await openRawSocket(node.url)).call({ method, url, headers, body: JSON.stringify(body) });
+  return answer && { status: answer.status, shown: JSON.stringify([...answer.headers]) + (await answer.text()) };
+}
