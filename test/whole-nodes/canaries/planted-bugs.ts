@@ -11,6 +11,7 @@ import { DeviceReplica } from '../../../src/sdk/device/storage/device-replica.ts
 import { BucketConnection } from '../../../src/server/bucket/bucket-connection.ts';
 import { BucketMonitor } from '../../../src/server/bucket/bucket-monitor.ts';
 import { handleGetBackup } from '../../../src/server/http/endpoints/backup.ts';
+import { SocketCall } from '../../../src/server/http/exchange/socket-call.ts';
 import { RecentDeletions } from '../../../src/storage/database/admission/recent-deletions.ts';
 import { ConflictPolicyChooser } from '../../../src/storage/database/conflicts/conflict-policy.ts';
 import { Database } from '../../../src/storage/database/database.ts';
@@ -53,6 +54,7 @@ const plans = {
   slowBackup: '28 read-slowly:1+0',
   points: '28 keep-points:1+0',
   bucket: '28 sweep-bucket:1+0 share-bucket:1+0',
+  sockets: '65026 keep-writing:1+0',
   switch: '28 switch:1+0 switch:2+2500',
   outage: `28 ${edits} ${repeated('fail-bucket', 3, 2_500)}`,
 };
@@ -218,6 +220,13 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
       plant: replacing(Database, 'setSecurity', ({ real }, security) =>
         real({ ...security, members: { names: [], roles: [] } }),
       ),
+    },
+    {
+      name: 'socket-calls-run-as-admin',
+      plan: plans.sockets,
+      plant: replacing(SocketCall, 'mustHaveLogin', ({ self }) => {
+        self.principal = { ...self.principal, isAdmin: true, roles: ['_admin'] };
+      }),
     },
   ],
   'the audit log is whole': [
