@@ -13,7 +13,7 @@ beforeAll(async () => {
   cluster = await openCluster({ nodes: 1, limits: { answerTimeMsMax: 2_000 } });
   node = cluster.urls[0]!;
   await asRoot(node, 'PUT /notes');
-  const lengths = { a: 1, long: 200_000, huge: 300_000 };
+  const lengths = { a: 1, long: 200_000, huge: 2_000_000 };
   for (const [id, length] of Object.entries(lengths))
     await asRoot(node, `PUT /notes/${id}`, { text: 'x'.repeat(length) });
 });
@@ -66,6 +66,12 @@ test('declines other endpoints, other headers, bad URLs and long results', async
   ])
     expect(await call({ ...read, headers: headers as never })).toBeUndefined();
   expect((await call({ ...read, url: '/notes/long' }))?.status).toBe(200);
+});
+
+test('many declined results cost a connection nothing', async () => {
+  const { call, closed } = await openRawSocket(node);
+  const answers = Promise.all(upTo(200).map((at) => call(at % 20 === 0 ? read : { ...read, url: '/notes/huge' })));
+  expect(await Promise.race([closed, answers.then((all) => all.filter(Boolean).length)])).toBe(10);
 });
 
 test('each call has its own login, and a right that ends, ends for the next call', async () => {

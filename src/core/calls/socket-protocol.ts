@@ -8,7 +8,7 @@
  *     node     [7,201,["Tercet-Position","2-918"]] ␞ {"ok":true,"id":"lamp","rev":"1-…"}
  *
  * A head with only the id has an empty body. From the client it cancels the call. From the node it declines the call: the node has
- * written nothing, and the client has to use HTTP.
+ * written nothing, and the client has to use HTTP. A cancelled call may get that head too, although it has written.
  */
 
 export type SocketCallHead = readonly [id: number, method: string, url: string, headers: Record<string, string>];

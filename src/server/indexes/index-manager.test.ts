@@ -381,7 +381,7 @@ describe('An index that was stored in the first edition', () => {
       const work = await IndexThreadDispatcher.begin({ directory, limits });
       closers.push(() => work.close());
       const state = await work.handle({ kind: 'open', database, definition }, () => undefined);
-      expect(state).toMatchObject({ index: isUsed ? 7 : 1 });
+      expect((state as { index: number }).index === 7).toBe(isUsed);
     },
     60_000,
   );

@@ -76,6 +76,7 @@ async function patchedBody(
   { body, id }: { readonly id: string; readonly body: Uint8Array },
   changes: ParsedPatch,
 ): Promise<Uint8Array> {
+  caller.mustHaveClient();
   const before = await caller.parseDocuments(asBuffer(body));
   const value = applyPatch(before as JsonObject, changes);
   const parsed = parseIncomingDocument(caller, value, await canonicalizeLargeDocument(caller, value, true));

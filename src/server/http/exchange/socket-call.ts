@@ -12,8 +12,9 @@ export const callDeclinedError = new Error('The call needs HTTP.');
 export interface SocketCallTransport {
   /** The request that opened the connection. */
   readonly upgrade: HttpExchange;
-  /** Counts memory until the call ends. False: the connection holds too much. */
-  hold(bytes: number): boolean;
+  hasRoomFor(bytes: number): boolean;
+  /** Counts memory until the answer is sent. */
+  hold(bytes: number): void;
 }
 
 export interface SocketAnswer {
@@ -63,10 +64,16 @@ export class SocketCall extends ClientExchange {
   }
 
   /** The result of a write is always sent. It is only a few times as long as its call. @throws callDeclinedError */
-  addToResult(piece: string | Uint8Array): void {
-    this.heldBytes += piece.length;
-    const fits = this.transport.hold(piece.length) && this.heldBytes <= resultBytesMax;
+  mustHaveRoomFor(bytes: number): void {
+    const fits = this.heldBytes + bytes <= resultBytesMax && this.transport.hasRoomFor(bytes);
     if (!fits && this.#mayDecline) throw callDeclinedError;
+  }
+
+  /** @throws callDeclinedError */
+  addToResult(piece: string | Uint8Array): void {
+    this.mustHaveRoomFor(piece.length);
+    this.heldBytes += piece.length;
+    this.transport.hold(piece.length);
     this.result.push(piece);
   }
 

@@ -69,10 +69,13 @@ export class CallConnection implements SocketCallTransport {
     this.#report();
   }
 
-  hold(bytes: number): boolean {
+  hasRoomFor(bytes: number): boolean {
+    return this.#heldBytes + this.#webSocket.bufferedAmount + bytes <= heldBytesMax;
+  }
+
+  hold(bytes: number): void {
     this.#heldBytes += bytes;
     if (this.#heldBytes > this.#reportedBytes + unreadBytesMax) this.#report();
-    return this.#heldBytes + this.#webSocket.bufferedAmount <= heldBytesMax;
   }
 
   /** Declines further calls, and closes once the open ones have their answers. */
@@ -104,14 +107,15 @@ export class CallConnection implements SocketCallTransport {
 
   async #serve(head: SocketCallHead, body: Buffer, bytes: number): Promise<void> {
     const [id] = head;
-    const call = this.hold(bytes) ? this.#begin(head, body) : undefined;
+    const call = this.hasRoomFor(bytes) ? this.#begin(head, body) : undefined;
+    if (call) this.hold(bytes);
     const answer = call && (await dispatchSocketCall(call));
-    this.#answeredBytes += bytes + (call?.heldBytes ?? 0);
     if (this.#answers.length === 0) setImmediate(this.#flush);
     const answerHead: SocketAnswerHead = answer ? [id, answer.status, answer.headers] : [id];
     this.#answers.push(`${this.#answers.length > 0 ? separator : ''}${JSON.stringify(answerHead)}${separator}`);
     if (call === undefined) return;
     if (answer) for (const piece of call.result) this.#answers.push(piece);
+    this.#answeredBytes += bytes + call.heldBytes;
     this.#tenant = call.tenant;
     this.#calls.delete(id);
     call.end();

@@ -63,6 +63,9 @@ async function run(call: SocketCall): Promise<SocketAnswer> {
   if (pause !== undefined) await pause;
   call.mustHaveLogin();
   await routeToDatabase(call, name, async () => {
+    // One barrier releases all reads of a message at once.
+    const turn = call.yieldWhileConnected();
+    if (turn !== undefined) await turn;
     const access = classifyReadOrWrite(call);
     const database = services.databases.get(name);
     const authorize = () => {

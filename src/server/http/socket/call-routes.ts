@@ -7,6 +7,7 @@ import { deleteDocumentForCaller } from '../../operations/delete.ts';
 import { renderDocumentForReader } from '../../operations/document-access.ts';
 import { prepareFind } from '../../operations/find/find.ts';
 import { requireJsonObject } from '../../operations/json-arguments.ts';
+import { patchDocument } from '../../operations/patch.ts';
 import { readDocumentForCaller } from '../../operations/read.ts';
 import { transactForCaller } from '../../operations/transact.ts';
 import { admitDocumentWrite, storeDocumentWrite } from '../../operations/write.ts';
@@ -32,14 +33,17 @@ export const socketRoutes: Readonly<Record<SocketOperationName, SocketRoute>> = 
   read: { level: 'document', parameters: [...ofReads, 'conflicts'], run: read },
   write: { level: 'document', parameters: [...ofWrites, 'if_changed'], run: write },
   delete: { level: 'document', parameters: [...ofWrites, 'rev', 'sides'], run: remove },
-  patch: { level: 'document', parameters: ofWrites, run: decline },
+  patch: { level: 'document', parameters: ofWrites, run: patch },
   find: { level: 'list', parameters: ofReads, run: find },
   transact: { level: 'list', parameters: ofWrites, run: transact },
 };
 
 async function read(call: SocketCall, database: Database): Promise<SocketAnswer> {
   const conflicts = booleanQueryParameter(call.query, 'conflicts');
-  const document = await readDocumentForCaller(call, database, call.segments[1]!, { conflicts });
+  const reading = readDocumentForCaller(call, database, call.segments[1]!, { conflicts });
+  // With an `await`, the long documents of all calls would be in memory together.
+  const document = reading instanceof Promise ? await reading : reading;
+  call.mustHaveRoomFor(document.body.length);
   call.addToResult(renderDocumentForReader(call, database, document));
   return found;
 }
@@ -65,6 +69,12 @@ async function remove(call: SocketCall, database: Database): Promise<SocketAnswe
     sides: call.query.get('sides'),
   });
   return written(call, 200, { id, rev: revision, sides });
+}
+
+async function patch(call: SocketCall, database: Database): Promise<SocketAnswer> {
+  const changes = await parseJsonBody(call, call.bufferedBody!, { depthMin: 0 });
+  const { id, revision } = await patchDocument(call, database, { id: call.segments[1]!, patch: changes });
+  return written(call, 201, { id, rev: revision });
 }
 
 async function find(call: SocketCall, database: Database): Promise<SocketAnswer> {

@@ -33,7 +33,7 @@ type EarlierAttempt =
   | { readonly kind: 'none' }
   /** This replica cannot tell, and waiting will not help. */
   | { readonly kind: 'forgotten' }
-  /** Another replica may make the patch too, and a merge would count both. */
+  /** Another replica may make the patch too, at any later time, and no receipt reaches that one. */
   | { readonly kind: 'maybe_elsewhere' };
 
 export function findEarlierPatchAttempt(
@@ -45,9 +45,9 @@ export function findEarlierPatchAttempt(
   const revision = findRevisionOfPatch(graph, attempt.key);
   if (revision !== undefined)
     return isOnEndedBranch(graph, revision) ? { kind: 'forgotten' } : { kind: 'made', revision };
-  const baseGeneration = generationInReceipt(database, attempt) ?? lowestBaseOfRetry(batch, graph, attempt);
+  const baseGeneration = generationInReceipt(database, attempt) ?? lowestBaseOfRetry(graph, attempt);
   if (baseGeneration === undefined) return { kind: 'none' };
-  if (!batch.isSingleLeader && (batch.fieldRules || database.resolver() === 'text')) return { kind: 'maybe_elsewhere' };
+  if (!batch.isSingleLeader) return { kind: 'maybe_elsewhere' };
   const isForgotten = batch.purgeFencesOf(id).length > 0 || hasGapAbove(graph, baseGeneration + 1);
   return { kind: isForgotten ? 'forgotten' : 'none' };
 }
@@ -70,13 +70,9 @@ function generationInReceipt(database: Database, { key }: PatchAttempt): number 
 }
 
 /** The lowest generation on which an attempt without a receipt may have built. Undefined: there was no such attempt. */
-function lowestBaseOfRetry(
-  batch: WriteBatch,
-  graph: RevisionGraph,
-  { after, isRetry, remembersKey }: PatchAttempt,
-): number | undefined {
+function lowestBaseOfRetry(graph: RevisionGraph, { after, isRetry, remembersKey }: PatchAttempt): number | undefined {
   if (!isRetry || remembersKey) return undefined;
-  const isOneLine = batch.isSingleLeader && graph.leaves.length === 1;
+  const isOneLine = graph.leaves.length === 1;
   return after !== undefined && isOneLine && findRevisionGraphNode(graph, after) ? generationOf(after) : 1;
 }
 
