@@ -51,7 +51,7 @@ const rowsByDoor = {
 };
 type Door = keyof typeof rowsByDoor;
 /** A node may leave these rows to HTTP. */
-const declinable = /\?(?!rev=)|_design|_find/;
+const declinable = /\?(?!rev=)|_design/;
 
 /** With four nodes, one has no replica of a leaderless database. Regions change only the way of multi-leader writes. */
 const layouts = [

@@ -24,6 +24,7 @@ it.each([
   ['single-leader with a short history', { strategy: 'single-leader' }, 12],
   ['async counters', { strategy: 'single-leader', ack: 'async', fields }, 1_000],
   ['multi-leader', { strategy: 'multi-leader' }, 1_000],
+  ['multi-leader with a short history', { strategy: 'multi-leader' }, 12],
   ['multi-leader counters', { strategy: 'multi-leader', fields }, 1_000],
   ['leaderless', { strategy: 'leaderless' }, 1_000],
   ['leaderless counters', { strategy: 'leaderless', fields }, 1_000],

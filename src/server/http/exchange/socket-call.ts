@@ -12,7 +12,7 @@ export const callDeclinedError = new Error('The call needs HTTP.');
 export interface SocketCallTransport {
   /** The request that opened the connection. */
   readonly upgrade: HttpExchange;
-  hasRoomFor(bytes: number): boolean;
+  hasCapacityFor(bytes: number): boolean;
   /** Counts memory until the answer is sent. */
   hold(bytes: number): void;
 }
@@ -64,14 +64,14 @@ export class SocketCall extends ClientExchange {
   }
 
   /** The result of a write is always sent. It is only a few times as long as its call. @throws callDeclinedError */
-  mustHaveRoomFor(bytes: number): void {
-    const fits = this.heldBytes + bytes <= resultBytesMax && this.transport.hasRoomFor(bytes);
+  mustHaveCapacityFor(bytes: number): void {
+    const fits = this.heldBytes + bytes <= resultBytesMax && this.transport.hasCapacityFor(bytes);
     if (!fits && this.#mayDecline) throw callDeclinedError;
   }
 
   /** @throws callDeclinedError */
   addToResult(piece: string | Uint8Array): void {
-    this.mustHaveRoomFor(piece.length);
+    this.mustHaveCapacityFor(piece.length);
     this.heldBytes += piece.length;
     this.transport.hold(piece.length);
     this.result.push(piece);

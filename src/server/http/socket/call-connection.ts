@@ -69,7 +69,7 @@ export class CallConnection implements SocketCallTransport {
     this.#report();
   }
 
-  hasRoomFor(bytes: number): boolean {
+  hasCapacityFor(bytes: number): boolean {
     return this.#heldBytes + this.#webSocket.bufferedAmount + bytes <= heldBytesMax;
   }
 
@@ -107,7 +107,7 @@ export class CallConnection implements SocketCallTransport {
 
   async #serve(head: SocketCallHead, body: Buffer, bytes: number): Promise<void> {
     const [id] = head;
-    const call = this.hasRoomFor(bytes) ? this.#begin(head, body) : undefined;
+    const call = this.hasCapacityFor(bytes) ? this.#begin(head, body) : undefined;
     if (call) this.hold(bytes);
     const answer = call && (await dispatchSocketCall(call));
     if (this.#answers.length === 0) setImmediate(this.#flush);

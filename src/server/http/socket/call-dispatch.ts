@@ -64,8 +64,8 @@ async function run(call: SocketCall): Promise<SocketAnswer> {
   call.mustHaveLogin();
   await routeToDatabase(call, name, async () => {
     // One barrier releases all reads of a message at once.
-    const turn = call.yieldWhileConnected();
-    if (turn !== undefined) await turn;
+    const wait = call.yieldWhileConnected();
+    if (wait !== undefined) await wait;
     const access = classifyReadOrWrite(call);
     const database = services.databases.get(name);
     const authorize = () => {

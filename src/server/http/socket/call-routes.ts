@@ -43,7 +43,7 @@ async function read(call: SocketCall, database: Database): Promise<SocketAnswer>
   const reading = readDocumentForCaller(call, database, call.segments[1]!, { conflicts });
   // With an `await`, the long documents of all calls would be in memory together.
   const document = reading instanceof Promise ? await reading : reading;
-  call.mustHaveRoomFor(document.body.length);
+  call.mustHaveCapacityFor(document.body.length);
   call.addToResult(renderDocumentForReader(call, database, document));
   return found;
 }
