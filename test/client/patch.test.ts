@@ -1,8 +1,9 @@
 /** `patch` on three nodes, through the client and the device. test/whole-nodes/patches.test.ts has the faults. */
 
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { connect, type Patch, type Schema, SchemaError } from '../../src/sdk/client/client.ts';
 import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
+import { Database } from '../../src/storage/database/database.ts';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';
 
 let cluster: TestCluster;
@@ -99,6 +100,17 @@ it.each([{}, { validate_doc_update: 'function () {}' }])(
   },
 );
 
+it('validates each refused patch of a crowd only a few times', async () => {
+  const { items, name } = await open();
+  await send('PUT', `${name}/_design/rule`, {
+    validate_doc_update: `function () { throw { forbidden: 'sold out' }; }`,
+  });
+  const edit = vi.spyOn(Database.prototype, 'edit');
+  await times(100, () => expect(items.patch('a', raise)).rejects.toMatchObject({ status: 403 }));
+  expect(edit.mock.calls.flatMap(([edits]) => edits).length).toBeLessThanOrEqual(300);
+  edit.mockRestore();
+});
+
 it('builds on the last acknowledged patch at any leaderless replica', async () => {
   const { items, name } = await open('strategy=leaderless');
   for (let at = 0; at < 6; at++) {
@@ -150,6 +162,7 @@ it('refuses what a patch cannot keep', async () => {
     .map((end) => `${name}/${end}`)
     .concat('_users/a'))
     expect((await send('PATCH', path, raise)).status, path).toBe(400);
+  await expect(items.patch('a', null as never)).rejects.toMatchObject({ status: 400 });
   await expect(items.patch('a', raise, { idempotencyKey: 'k' })).rejects.toThrow('single-leader');
 });
 

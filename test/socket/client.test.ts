@@ -3,6 +3,7 @@
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, connect as dial, type Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { type ClientOptions, connect, type Database } from '../../src/sdk/node/node-client.ts';
@@ -117,8 +118,7 @@ test('stays on HTTP behind a proxy without WebSockets, or one that takes them to
 
 test('a write whose socket dies silently counts once, or has an unknown outcome at its deadline', async () => {
   const relay = await openRelay(cluster.urls[0]!);
-  const onFault = vi.fn();
-  const notes = notesAt(relay.url, { onFault, deadlineMs: 3_600_000 });
+  const notes = notesAt(relay.url, { deadlineMs: 12_000 });
   const { id } = await notes.add({ n: 0 });
   await untilOnSocket(notes, 0);
   relay.sockets[0]!.far.unpipe();
@@ -126,7 +126,34 @@ test('a write whose socket dies silently counts once, or has an unknown outcome 
   await expect(notes.add({ n: 1 }, { deadlineMs: 200 })).rejects.toMatchObject({ writeOutcome: 'unknown' });
   await patching;
   expect(await notes.get(id)).toMatchObject({ n: 1 });
-  expect(onFault.mock.lastCall?.[0].cause.message).toBe('the node is silent');
+  await untilOnSocket(notes, 0);
+  expect(relay.sockets).toHaveLength(2);
+});
+
+test('an open call waits for a paused node, while further calls go by HTTP', async () => {
+  const relay = await openRelay(cluster.urls[0]!);
+  const onFault = vi.fn();
+  const notes = notesAt(relay.url, { onFault, deadlineMs: 3_600_000 });
+  await untilOnSocket(notes, 0);
+  const { far, near } = relay.sockets[0]!;
+  far.unpipe();
+  const adding = notes.add({ n: 1 });
+  // The pause is longer than the life of a silent socket on which nobody waits.
+  await sleep(3_000);
+  await readOften(notes);
+  far.pipe(near);
+  await adding;
+  expect(onFault).not.toHaveBeenCalled();
+});
+
+test('a short write does not overtake a long one of the same document', async () => {
+  const notes = notesAt(cluster.urls[0]!);
+  await untilOnSocket(notes, 0);
+  await Promise.allSettled([
+    notes.put({ _id: 'order', n: 1, text: 'x'.repeat(3_000) }),
+    notes.put({ _id: 'order', n: 2 }),
+  ]);
+  expect(await notes.get('order')).toMatchObject({ n: 1 });
 });
 
 test('leaves a silent leader for the first address before its socket counts as dead', async () => {

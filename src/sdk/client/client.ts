@@ -108,6 +108,7 @@ export class TercetClient {
       writeQueue: new DocumentWriteQueue(),
       previousWrites: new PreviousWrites(calls.session),
       sideReads: new Map(),
+      patched: new Map(),
       batcher: new ClientCallBatcher(calls),
     };
   }

@@ -2,6 +2,7 @@
 
 import { compareRevisions, type RevisionId } from '../../core/document/graph/revision.ts';
 import { canonicalStoredJson } from '../../core/document/json/canonical-json.ts';
+import { isJsonObject } from '../../core/document/json/json-values.ts';
 import {
   ConflictError,
   hasHttpStatus,
@@ -86,6 +87,8 @@ export interface DatabaseClientDependencies {
   readonly writeQueue: DocumentWriteQueue;
   readonly batcher: ClientCallBatcher;
   readonly previousWrites: PreviousWrites;
+  /** The last patch of each document. A node needs the history only from there on to judge the retry of the next one. */
+  readonly patched: Map<string, Rev>;
   /** By the name of the database. */
   readonly sideReads: Map<string, SideReads>;
 }
@@ -105,8 +108,6 @@ export class DatabaseClient<Body extends object> {
   readonly name: string;
   readonly #target: DatabaseClientDependencies & DatabaseNameAndCallExecutor;
   readonly #schema: Schema<unknown> | undefined;
-  /** The last patch of each document. A node needs the history only from there on to judge the retry of the next one. */
-  readonly #patched = new Map<Id, Rev>();
   #strategy: string | undefined;
   #readsLinearizably = false;
 
@@ -287,9 +288,11 @@ export class DatabaseClient<Body extends object> {
   async patch(id: Id, patch: Patch<Body>, options: WriteOptions = {}): Promise<Written> {
     checkCallOptions(options, writeCallOptionNames);
     checkDocumentIsJson(patch);
-    const { calls, database, previousWrites } = this.#target;
+    if (!isJsonObject(patch)) throw invalidCallError('A patch is an object with `set`, `unset` or `increment`.');
+    const { calls, database, patched, previousWrites } = this.#target;
+    const name = `${database} ${id}`;
     const hasKey = options.idempotencyKey !== undefined;
-    const body = calls.stringify({ ...patch, ...(hasKey ? { remember_key: true } : { after: this.#patched.get(id) }) });
+    const body = calls.stringify({ ...patch, ...(hasKey ? { remember_key: true } : { after: patched.get(name) }) });
     if (this.#schema) await validatePatchBySchema(this.#schema, calls.parse(body));
     const request = { method: 'PATCH', path: `/${documentUrlPath(id)}`, body };
     const send = (key?: string) => this.#write(request, key ? { ...options, idempotencyKey: key } : options);
@@ -299,8 +302,8 @@ export class DatabaseClient<Body extends object> {
         '"patch" needs nodes newer than Tercet 0.5.0, and proxies that pass PATCH. Use "update" until then.';
       throw new RequestError(405, error.error, reason, error.writeOutcome);
     });
-    if (this.#patched.size >= patchedDocumentsMax) this.#patched.clear();
-    this.#patched.set(id, written.rev);
+    patched.delete(name);
+    if (patched.set(name, written.rev).size > patchedDocumentsMax) patched.delete(patched.keys().next().value!);
     return written;
   }
 

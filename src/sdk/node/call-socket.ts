@@ -3,8 +3,9 @@
  *
  * 1. A call counts as declined only if it has not left, or if the node says that it has not begun it. Any other end of the connection is
  *    a failure whose outcome is unknown.
- * 2. A node that answers neither a call nor a ping for two seconds counts as dead. A call that has passed by the client's first
- *    address gives up after half a second, which is about the time that the cluster takes to replace a frozen leader.
+ * 2. A socket on which the node answers neither a call nor a ping for half a second gets no further calls. Open calls wait as long as
+ *    requests would, because the node may only be paused. Only a call that has passed by the client's first address gives up at
+ *    once: the cluster replaces a frozen leader in about that time.
  * 3. Neither the socket nor its timer keeps the process alive. The deadline of an open call does that.
  */
 
@@ -17,7 +18,7 @@ import type { NodeResponse } from '../client/requests/wire.ts';
 const { callsMax, drainedCode, messageBytesMax, nodeHeader, offerHeader, separator } = callSocketProtocol;
 /** Silence is counted in ticks of a timer, because a process that was busy or frozen has not listened meanwhile. */
 const watchIntervalMs = 125;
-const silentTicksUntil = { ping: 2, suspect: 5, dead: 17 };
+const silentTicksUntil = { ping: 2, suspect: 5, unused: 17, dead: 240 };
 /** Shorter than the time after which proxies and nodes drop an idle connection. */
 const idleMsMax = 30_000;
 
@@ -31,6 +32,7 @@ export interface SocketRequest {
 }
 
 interface OpenCall extends Pick<SocketRequest, 'isRedirected'> {
+  readonly attempt: FailoverAttempt;
   resolve(response: NodeResponse | 'declined'): void;
   reject(error: Error): void;
 }
@@ -71,10 +73,14 @@ export class CallSocket {
   }
 
   get isOpen(): boolean {
-    return this.#webSocket.readyState === this.#webSocket.OPEN && Date.now() - this.#heardAtMs < idleMsMax;
+    return (
+      this.#webSocket.readyState === this.#webSocket.OPEN &&
+      !this.#isSuspect &&
+      Date.now() - this.#heardAtMs < idleMsMax
+    );
   }
 
-  get isSuspect(): boolean {
+  get #isSuspect(): boolean {
     return this.#silentTicks >= silentTicksUntil.suspect + this.#handshakeTicks;
   }
 
@@ -96,7 +102,7 @@ export class CallSocket {
     attempt.onAbort = () => {
       if (this.#calls.has(id)) this.#queue(`[${id}]${separator}`);
     };
-    return new Promise((resolve, reject) => this.#calls.set(id, { isRedirected, resolve, reject }));
+    return new Promise((resolve, reject) => this.#calls.set(id, { attempt, isRedirected, resolve, reject }));
   }
 
   #queue(record: string): boolean {
@@ -143,9 +149,10 @@ export class CallSocket {
       return;
     }
     if (++this.#silentTicks === silentTicksUntil.ping && !isConnecting) this.#webSocket.ping();
-    if (!this.isSuspect) return;
+    if (!this.#isSuspect) return;
     const silence = new Error('the node is silent');
-    if (this.#silentTicks >= silentTicksUntil.dead + this.#handshakeTicks) this.#end(silence);
+    const isAwaited = [...this.#calls.values()].some(({ attempt }) => !attempt.isAborted);
+    if (this.#silentTicks >= silentTicksUntil[isAwaited ? 'dead' : 'unused'] + this.#handshakeTicks) this.#end(silence);
     for (const call of this.#calls.values()) if (call.isRedirected) call.reject(asFailedFetch(silence));
   }
 

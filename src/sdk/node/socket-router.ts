@@ -111,10 +111,7 @@ export class SocketRouter implements CallTransport {
   #leaderOf(addresses: readonly JsonHttpClient[], { cluster, leader }: DatabaseRoute): JsonHttpClient | undefined {
     if (!leader) return undefined;
     const known = addresses.find(({ baseUrl }) => this.#pool.nodeAt(baseUrl) === leader);
-    if (known !== undefined) {
-      const socket = this.#pool.socketAt(known.baseUrl);
-      return socket?.cluster === cluster && !socket.isSuspect ? known : undefined;
-    }
+    if (known !== undefined) return this.#pool.socketAt(known.baseUrl)?.cluster === cluster ? known : undefined;
     for (const { baseUrl } of addresses) if (this.#pool.nodeAt(baseUrl) === undefined) this.#pool.socketAt(baseUrl);
     return undefined;
   }

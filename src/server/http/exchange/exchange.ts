@@ -29,7 +29,8 @@ import type { FairConnectionLimiter } from './connection-limiter.ts';
 import type { DatabaseUpdatesFeed } from './database-updates-feed.ts';
 import type { RequestForwarder } from './forwarder.ts';
 import type { HttpCounters } from './http-counters.ts';
-import { documentBodyDepthMax, parseJsonBody } from './json-body.ts';
+import type { ParsedMemoryAdmitter } from './json-body.ts';
+import { documentBodyDepthMax, parsedMemoryAdmitter, parseJsonBody } from './json-body.ts';
 
 export interface HttpServerState {
   readonly services: NodeServices;
@@ -186,6 +187,7 @@ export abstract class ClientExchange implements Caller {
   /** Present for a request whose changes the audit log records; see request/audit.ts. */
   audit: AuditTrail | undefined;
   #signal: AbortSignal | undefined;
+  #admitter: ParsedMemoryAdmitter | undefined;
 
   /** @throws TercetError `bad_request` for a target that cannot be understood */
   constructor(shared: HttpServerState, { headers, method, url }: Pick<ClientExchange, 'headers' | 'method' | 'url'>) {
@@ -252,7 +254,9 @@ export abstract class ClientExchange implements Caller {
   }
 
   parseDocuments(bytes: Buffer): unknown {
-    return parseJsonBody(this, bytes, { depthMin: documentBodyDepthMax });
+    // A patch parses its document anew in each round, and needs the memory only once.
+    const admitter = () => (this.#admitter ??= parsedMemoryAdmitter(this, true));
+    return parseJsonBody(this, bytes, { admitter, depthMin: documentBodyDepthMax });
   }
 
   /** @throws clientDisconnectedError */

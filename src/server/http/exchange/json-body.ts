@@ -1,9 +1,11 @@
 /** Parses the JSON that a client has sent, and counts the memory of its values until the client has its answer. */
 
+import { isUtf8 } from 'node:buffer';
 import { limits } from '../../../core/config/config.ts';
 import { failure } from '../../../core/errors/errors.ts';
 import type { Tenant } from '../../../core/runtime/time-slices.ts';
 import type { JsonMemoryEstimate } from '../input/json-memory-estimate.ts';
+import { estimateJsonMemory } from '../input/json-memory-estimate.ts';
 import { parseLargeRequestJson, parseRequestJson } from '../input/request-json.ts';
 import type { BodyMemoryReservation } from '../memory/body-memory.ts';
 import type { ClientExchange } from './exchange.ts';
@@ -17,6 +19,8 @@ const unestimatedBytesMax = 2_048;
 /** The shortest field of an object with very many: `"abc":0,`. */
 const fieldBytesMin = 8;
 
+export type ParsedMemoryAdmitter = (estimate: JsonMemoryEstimate) => void;
+
 /**
  * Parses JSON of a request, if the node has memory for its values. For all but short texts it returns a promise.
  * @throws TercetError `bad_request`, `too_large`, `service_unavailable`
@@ -24,19 +28,32 @@ const fieldBytesMin = 8;
 export function parseJsonBody(
   exchange: ClientExchange,
   bytes: Buffer,
-  { contentType, depthMin }: { readonly depthMin: number; readonly contentType?: string | undefined },
+  {
+    admitter,
+    contentType,
+    depthMin,
+  }: {
+    readonly depthMin: number;
+    readonly contentType?: string | undefined;
+    readonly admitter?: () => ParsedMemoryAdmitter;
+  },
 ): unknown {
   const depthMax = Math.max(exchange.services.http.limits.jsonDepthMax + envelopeDepth, depthMin);
   if (bytes.length <= unestimatedBytesMax) return parseRequestJson(bytes, depthMax, contentType);
   // Nodes copy what one of them has acknowledged, so they do not refuse each other.
   const admit = exchange.principal.isPeer
     ? () => undefined
-    : parsedMemoryAdmitter(exchange, depthMin === documentBodyDepthMax);
+    : (admitter?.() ?? parsedMemoryAdmitter(exchange, depthMin === documentBodyDepthMax));
+  // The calls of one message keep their order only if none of them waits here.
+  if (bytes === exchange.bufferedBody && contentType === undefined && isUtf8(bytes)) {
+    for (const estimate of estimateJsonMemory(bytes, depthMax)) admit(estimate);
+    return parseRequestJson(bytes, depthMax);
+  }
   return parseLargeRequestJson(bytes, { admit, contentType, depthMax, tenant: exchange.tenant });
 }
 
-/** Reserves memory for the values of a body until the request is answered. */
-function parsedMemoryAdmitter(exchange: ClientExchange, hasDocuments: boolean): (estimate: JsonMemoryEstimate) => void {
+/** Reserves memory for the values of a body until the request is answered. Each estimate replaces the one before it. */
+export function parsedMemoryAdmitter(exchange: ClientExchange, hasDocuments: boolean): ParsedMemoryAdmitter {
   const { parsedMemory } = exchange.shared;
   const { documentBytesMax } = exchange.contentLimits;
   // The widest object outside of documents is the body of `_revs_diff`.

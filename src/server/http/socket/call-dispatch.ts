@@ -63,10 +63,10 @@ async function run(call: SocketCall): Promise<SocketAnswer> {
   if (pause !== undefined) await pause;
   call.mustHaveLogin();
   await routeToDatabase(call, name, async () => {
-    // One barrier releases all reads of a message at once.
-    const wait = call.yieldWhileConnected();
-    if (wait !== undefined) await wait;
     const access = classifyReadOrWrite(call);
+    // One barrier releases all reads of a message at once. A write that waited twice could be overtaken by the next one.
+    const wait = access === 'read' ? call.yieldWhileConnected() : undefined;
+    if (wait !== undefined) await wait;
     const database = services.databases.get(name);
     const authorize = () => {
       call.mustHaveClient();

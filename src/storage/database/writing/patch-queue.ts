@@ -61,10 +61,12 @@ export class PatchQueue {
 
   async #drain(id: string, queue: Set<WaitingPatch>): Promise<void> {
     this.#waiting.set(id, queue);
-    while (queue.size > 0) {
+    for (let patchesMax = roundPatchesMax; queue.size > 0; ) {
       try {
         await this.#writePath.whenCommitted?.([id]);
-        await this.#runRound(id, queue);
+        const end = await this.#runRound(id, queue, this.#nextRound(queue, patchesMax));
+        // A refusal wastes the rest of its chain, and further ones often follow, as when a stock is sold out.
+        patchesMax = end === 'refused' ? 1 : Math.min(2 * patchesMax, roundPatchesMax);
       } catch (cause) {
         // The node cannot read the document, and no patch of the queue is on its way.
         for (const { reject } of queue) reject(cause);
@@ -74,8 +76,7 @@ export class PatchQueue {
     this.#waiting.delete(id);
   }
 
-  async #runRound(id: string, queue: Set<WaitingPatch>): Promise<void> {
-    const round = this.#nextRound(queue);
+  async #runRound(id: string, queue: Set<WaitingPatch>, round: readonly WaitingPatch[]): Promise<'refused' | 'done'> {
     const first = round[0]!;
     let edits: readonly DocumentEdit[];
     try {
@@ -83,11 +84,12 @@ export class PatchQueue {
     } catch (refusal) {
       if (first.mayBeRefused) {
         queue.delete(first);
-        return first.reject(refusal);
+        first.reject(refusal);
+        return 'done';
       }
       await this.#database.readable(id);
       for (const waiting of round) waiting.mayBeRefused = true;
-      return;
+      return 'done';
     }
     const written = round.slice(0, edits.length);
     const outcomes = await this.#write(written, edits).catch((error: TercetError) =>
@@ -102,15 +104,23 @@ export class PatchQueue {
       if (outcome.kind === 'written') written[at]!.resolve(outcome.revision);
       else written[at]!.reject(outcome.error);
     }
+    return outcomes.some((outcome) => outcome.kind === 'failed' && outcome.error.code !== 'conflict')
+      ? 'refused'
+      : 'done';
   }
 
   /** The first patches that can share a call. Quotas exempt admins, and validation takes its time from the call's author. */
-  #nextRound(queue: ReadonlySet<WaitingPatch>): WaitingPatch[] {
+  #nextRound(queue: ReadonlySet<WaitingPatch>, patchesMax: number): WaitingPatch[] {
+    if (queue.size === 1) return [...queue];
+    // Without one log, a replica takes a chain for a conflict if the stemmed history does not reach back to its own leaf.
+    const chainMax = this.#database.preview((batch) => batch.isSingleLeader)
+      ? patchesMax
+      : Math.min(patchesMax, Math.ceil(this.#database.revisionsLimit() / 32));
     const mannerOf = ({ options: { ack, quorum }, patch: { author } }: WaitingPatch) =>
       JSON.stringify([ack, quorum, author.isAdmin, this.#database.hasValidation && author.name]);
     const round: WaitingPatch[] = [];
     for (const next of queue) {
-      if (round.length === roundPatchesMax || round.some(({ patch }) => patch.key === next.patch.key)) break;
+      if (round.length >= chainMax || round.some(({ patch }) => patch.key === next.patch.key)) break;
       if (round.length > 0 && mannerOf(next) !== mannerOf(round[0]!)) break;
       round.push(next);
     }
