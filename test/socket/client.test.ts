@@ -6,6 +6,7 @@ import { type AddressInfo, createServer, connect as dial, type Socket } from 'no
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { WebSocket } from 'ws';
 import { type ClientOptions, connect, type Database } from '../../src/sdk/node/node-client.ts';
 import type { TestCluster } from '../../src/testing.ts';
 import { collect, upTo } from '../client/scene.ts';
@@ -114,6 +115,17 @@ test('stays on HTTP behind a proxy without WebSockets, or one that takes them to
   for (const socketsTo of [null, other.urls[0]!])
     await readOften(notesAt((await openRelay(cluster.urls[0]!, socketsTo)).url, { onFault }));
   expect([await metricAt(other.urls[0]!), onFault.mock.calls]).toEqual([0, []]);
+});
+
+test('goes on by HTTP where a bundler has broken `ws`', async () => {
+  const onFault = vi.fn();
+  const notes = notesAt((await openRelay(cluster.urls[0]!)).url, { onFault });
+  await untilOnSocket(notes, 0);
+  vi.spyOn(WebSocket.prototype, 'send').mockImplementation(() => {
+    throw new TypeError('bufferUtil.mask is not a function');
+  });
+  await Promise.all(upTo(5).map(() => notes.add({ n: 1, text: 'x'.repeat(30_000) })));
+  expect(onFault).not.toHaveBeenCalled();
 });
 
 test('a write whose socket dies silently counts once, or has an unknown outcome at its deadline', async () => {

@@ -44,7 +44,7 @@ export class CallSocket {
   readonly #webSocket: WebSocket;
   readonly #calls = new Map<number, OpenCall>();
   readonly #timer: NodeJS.Timeout;
-  #records: string[] = [];
+  readonly #records: string[] = [];
   #recordBytes = 0;
   #lastId = 0;
   #lastSentId = 0;
@@ -109,18 +109,23 @@ export class CallSocket {
     const bytes = Buffer.byteLength(record) + separator.length;
     if (bytes > messageBytesMax) return false;
     if (this.#recordBytes + bytes > messageBytesMax || this.#records.length === callsMax) this.#flush();
+    if (this.hasEnded) return false;
     if (this.#records.push(record) === 1) atEndOfTick(this.#flush);
     this.#recordBytes += bytes;
     return true;
   }
 
   readonly #flush = (): void => {
-    if (this.#records.length > 0 && this.#webSocket.readyState === this.#webSocket.OPEN) {
-      this.#webSocket.send(Buffer.from(this.#records.join(separator)));
-      this.#lastSentId = this.#lastId;
-    }
-    this.#records = [];
+    const records = this.#records.splice(0);
     this.#recordBytes = 0;
+    if (records.length === 0 || this.#webSocket.readyState !== this.#webSocket.OPEN) return;
+    try {
+      this.#webSocket.send(Buffer.from(records.join(separator)));
+      this.#lastSentId = this.#lastId;
+    } catch (error) {
+      // A bundler may put an empty module in the place of an optional part of `ws`, which then cannot make a frame.
+      this.#end(error as Error);
+    }
   };
 
   #receive(message: Buffer): void {
