@@ -27,7 +27,8 @@ afterAll(() => cluster.close());
 
 /** The URL lacks its database. */
 function drawCall(random: SeededRandom, revisions: ReadonlyMap<string, string>): RawCall {
-  const rarely = <Value>(usual: Value, ...odd: Value[]) => (random.chance(0.15) ? odd[random.between(0, odd.length - 1)]! : usual);
+  const rarely = <Value>(usual: Value, ...odd: Value[]) =>
+    random.chance(0.15) ? odd[random.between(0, odd.length - 1)]! : usual;
   const id = rarely(random.pick(ids), 'a', '_design/x', '_local/x', '_x');
   const _rev = rarely(revisions.get(id), undefined, 'nonsense');
   const path = `/${encodeURIComponent(id)}`;
