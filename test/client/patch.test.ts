@@ -111,6 +111,22 @@ it('validates each refused patch of a crowd only a few times', async () => {
   edit.mockRestore();
 });
 
+it('keeps few patches of a burst open, and sends none whose deadline passes while it waits', async () => {
+  const { items, name } = await open();
+  const held: (() => void)[] = [];
+  const slow: typeof fetch = async (...request) => {
+    if (held.length < 128) await new Promise<void>((go) => held.push(go));
+    return fetch(...request);
+  };
+  const calls = connect(cluster.urls, { fetch: slow }).database(name);
+  const burst = times(300, () => calls.patch('a', raise));
+  await expect(calls.patch('a', raise, { deadlineMs: 300 })).rejects.toMatchObject({ writeOutcome: 'did_not_happen' });
+  expect(await items.get('a')).toMatchObject({ n: 0 });
+  for (const go of held) go();
+  await burst;
+  expect(await items.get('a')).toMatchObject({ n: 300 });
+});
+
 it('builds on the last acknowledged patch at any leaderless replica', async () => {
   const { items, name } = await open('strategy=leaderless');
   for (let at = 0; at < 6; at++) {

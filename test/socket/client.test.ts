@@ -7,7 +7,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { failure } from '../../src/core/errors/errors.ts';
 import { type ClientOptions, connect, type Database } from '../../src/sdk/node/node-client.ts';
+import { SocketCall } from '../../src/server/http/exchange/socket-call.ts';
 import type { TestCluster } from '../../src/testing.ts';
 import { collect, upTo } from '../client/scene.ts';
 import { asRoot, loginOf, metricAt, openCluster, root } from './raw-socket.ts';
@@ -126,6 +128,17 @@ test('goes on by HTTP where a bundler has broken `ws`', async () => {
   });
   await Promise.all(upTo(5).map(() => notes.add({ n: 1, text: 'x'.repeat(30_000) })));
   expect(onFault).not.toHaveBeenCalled();
+});
+
+test('leaves a socket whose node is unavailable, so that a balancer can choose another node', async () => {
+  const relay = await openRelay(cluster.urls[0]!, cluster.urls[1]!);
+  const notes = notesAt(relay.url, { deadlineMs: 5_000 });
+  await untilOnSocket(notes, 1);
+  vi.spyOn(SocketCall.prototype, 'mustHaveLogin').mockImplementation(() => {
+    throw failure('no_leader');
+  });
+  expect(await notes.get('a')).toMatchObject({ n: 0 });
+  await expect.poll(() => relay.sockets[0]!.near.readable).toBe(false);
 });
 
 test('a write whose socket dies silently counts once, or has an unknown outcome at its deadline', async () => {

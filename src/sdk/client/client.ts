@@ -7,6 +7,7 @@
 import { hasHttpStatus, RequestError, rethrowAfterWrite } from './client-errors.ts';
 import { DatabaseClient, type DatabaseClientDependencies } from './database-client.ts';
 import { DocumentWriteQueue } from './documents/document-write-queue.ts';
+import { PatchLimiter } from './documents/patch-limiter.ts';
 import { PreviousWrites } from './documents/previous-writes.ts';
 import { checkCallOptions, extractUrlCredentials, refuseMisplacedOptions } from './input/options.ts';
 import { DatabaseChangeWatcher } from './live/database-change-watcher.ts';
@@ -109,6 +110,7 @@ export class TercetClient {
       previousWrites: new PreviousWrites(calls.session),
       sideReads: new Map(),
       patched: new Map(),
+      patchLimiter: new PatchLimiter(),
       batcher: new ClientCallBatcher(calls),
     };
   }

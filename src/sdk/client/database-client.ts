@@ -20,6 +20,7 @@ import {
   listRemoteDocuments,
 } from './documents/document-lists.ts';
 import { backOffAfterConflict, type DocumentWriteQueue } from './documents/document-write-queue.ts';
+import type { PatchLimiter } from './documents/patch-limiter.ts';
 import type { PreviousWrites } from './documents/previous-writes.ts';
 import { SideReads } from './documents/removal.ts';
 import { runClientTransaction } from './documents/transaction.ts';
@@ -46,6 +47,7 @@ import {
   type ClientCallExecutor,
   type ClientLibraryRequest,
   requiredStrategyByClientOption,
+  uploadBytesPerMs,
 } from './requests/client-call-executor.ts';
 import { attachmentUrlPath, documentUrlPath } from './requests/url-paths.ts';
 import { awaitWithDeadline } from './requests/waiting.ts';
@@ -89,6 +91,7 @@ export interface DatabaseClientDependencies {
   readonly previousWrites: PreviousWrites;
   /** The last patch of each document. A node needs the history only from there on to judge the retry of the next one. */
   readonly patched: Map<string, Rev>;
+  readonly patchLimiter: PatchLimiter;
   /** By the name of the database. */
   readonly sideReads: Map<string, SideReads>;
 }
@@ -289,14 +292,25 @@ export class DatabaseClient<Body extends object> {
     checkCallOptions(options, writeCallOptionNames);
     checkDocumentIsJson(patch);
     if (!isJsonObject(patch)) throw invalidCallError('A patch is an object with `set`, `unset` or `increment`.');
-    const { calls, database, patched, previousWrites } = this.#target;
-    const name = `${database} ${id}`;
+    const { calls, database, patched, patchLimiter, previousWrites } = this.#target;
+    const [name, path] = [`${database} ${id}`, `/${documentUrlPath(id)}`];
+    // The program may change its object while the patch waits.
+    const text = calls.stringify(patch);
+    const changes = calls.parse<object>(text);
+    const left = calls.startDeadline(options, text.length / uploadBytesPerMs);
+    if (this.#schema) await validatePatchBySchema(this.#schema, calls.parse(text));
     const hasKey = options.idempotencyKey !== undefined;
-    const body = calls.stringify({ ...patch, ...(hasKey ? { remember_key: true } : { after: patched.get(name) }) });
-    if (this.#schema) await validatePatchBySchema(this.#schema, calls.parse(body));
-    const request = { method: 'PATCH', path: `/${documentUrlPath(id)}`, body };
-    const send = (key?: string) => this.#write(request, key ? { ...options, idempotencyKey: key } : options);
-    const written = await (hasKey ? send() : previousWrites.write(database, id, send)).catch((error) => {
+    const send = (idempotencyKey = options.idempotencyKey) => {
+      const body = { ...changes, ...(hasKey ? { remember_key: true } : { after: patched.get(name) }) };
+      return this.#write(
+        { method: 'PATCH', path, body },
+        { ...options, ...left(), ...(idempotencyKey !== undefined && { idempotencyKey }) },
+      );
+    };
+    const writing = patchLimiter.run(database, left(), () =>
+      hasKey ? send() : previousWrites.write(database, id, send),
+    );
+    const written = await writing.catch((error) => {
       if (!hasHttpStatus(error, 405)) throw error;
       const reason =
         '"patch" needs nodes newer than Tercet 0.5.0, and proxies that pass PATCH. Use "update" until then.';

@@ -7,6 +7,7 @@
  *    requests would, because the node may only be paused. Only a call that has passed by the client's first address gives up at
  *    once: the cluster replaces a frozen leader in about that time.
  * 3. Neither the socket nor its timer keeps the process alive. The deadline of an open call does that.
+ * 4. A socket closes after its node was unavailable, once its calls have ended. A balancer can then choose another node.
  */
 
 import type { WebSocket, ClientOptions as WebSocketOptions } from 'ws';
@@ -50,6 +51,7 @@ export class CallSocket {
   #lastSentId = 0;
   #expectedCalls = 0;
   #silentTicks = 0;
+  #wasUnavailable = false;
   /** A distant node gets that much more time. */
   #handshakeTicks = 0;
   /** By the wall clock, because the monotonic one may stand still while a machine is suspended. */
@@ -76,6 +78,7 @@ export class CallSocket {
     return (
       this.#webSocket.readyState === this.#webSocket.OPEN &&
       !this.#isSuspect &&
+      !this.#wasUnavailable &&
       Date.now() - this.#heardAtMs < idleMsMax
     );
   }
@@ -136,6 +139,7 @@ export class CallSocket {
         const [id, status, headers = []] = JSON.parse(parts[at]!) as SocketAnswerHead;
         this.#calls.get(id)?.resolve(status === undefined ? 'declined' : responseOf(status, headers, parts[at + 1]!));
         this.#calls.delete(id);
+        this.#wasUnavailable ||= status !== undefined && status > 500;
       }
     } catch (error) {
       this.#end(error as Error);

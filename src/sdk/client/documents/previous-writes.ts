@@ -1,6 +1,6 @@
 /**
  * Remembers the client's last write of each document in a database with `fields`, for `DatabaseClient`. The key of the next
- * write names it, so that a series of writes takes one entry in the tally of a counter (http/documents/idempotent-writes.ts).
+ * write names it, so that a series of writes takes one entry in the tally of a counter (operations/idempotent-writes.ts).
  * Two writes that named one revision would hide each other. So a revision is named again only if its write did not happen.
  */
 

@@ -60,7 +60,7 @@ export const requiredStrategyByClientOption = {
 
 const deadlineMsDefault = 30_000;
 /** The slowest upload that nodes wait for. */
-const bytesPerMs = 16;
+export const uploadBytesPerMs = 16;
 /** A client that never had an answer probably has a wrong address, so it gives up early. */
 const firstRoundsMax = 3;
 export const isInBunOrDeno = 'Bun' in globalThis || 'Deno' in globalThis;
@@ -160,7 +160,7 @@ export class ClientCallExecutor {
     const { body, database, isLong, login = {}, upload, write } = request;
     const path = (database === undefined ? '' : clientDatabaseUrlPath(database)) + (request.path ?? '');
     const content = typeof body === 'object' ? this.stringify(body) : body;
-    const uploadMs = (upload?.bytes ?? content?.length ?? 0) / bytesPerMs;
+    const uploadMs = (upload?.bytes ?? content?.length ?? 0) / uploadBytesPerMs;
     let left = this.startDeadline(request, uploadMs);
     const headers = { ...(content && { 'content-type': 'application/json' }), ...request.headers };
     // These runtimes cannot tell that a write has not arrived (see `isDefinitelyNotWritten`), so a read finds an open port first.

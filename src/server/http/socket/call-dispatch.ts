@@ -33,7 +33,7 @@ export async function dispatchSocketCall(call: SocketCall): Promise<SocketAnswer
   try {
     answer = await run(call);
   } catch (thrown) {
-    if (thrown === callDeclinedError || thrown === clientDisconnectedError) return undefined;
+    if (thrown === callDeclinedError || (thrown === clientDisconnectedError && call.isClientGone)) return undefined;
     const error = toErrorForClient(call, thrown);
     call.result = [JSON.stringify(toErrorJson(error))];
     answer = { status: error.status, headers: refusalHeaders(call, error) };

@@ -167,7 +167,7 @@ export class PatchQueue {
       case 'maybe_elsewhere':
         throw failure(
           'write_outcome_unknown',
-          'Another node may have made this patch. Send it again, or read the document.',
+          'Another node may have made this patch. Read the document: a new call of the patch could count again.',
         );
       // Every refusal of a retry has an unknown outcome. This one also tells the client that another retry is in vain.
       case 'forgotten':

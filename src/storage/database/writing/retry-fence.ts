@@ -1,6 +1,6 @@
 /**
  * Keeps a write that was reported as refused from happening later. The checks of edits and transactions read the fences, and
- * http/documents/idempotent-writes.ts stores them.
+ * operations/idempotent-writes.ts stores them.
  *
  *     attempt 1   create "lamp" ·········· held up on its way ··············► finds no lamp, and would create it
  *     attempt 2                 create "lamp" ► 409 did_not_happen
