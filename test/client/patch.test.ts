@@ -172,6 +172,16 @@ it('makes the retry of a lost request in a stemmed history only if that reaches 
   expect(await items.get('a')).toMatchObject({ n: 11 });
 });
 
+it('does not count a plain repeat over HTTP again when the history has lost the first attempt', async () => {
+  const { items, name } = await open();
+  await send('PUT', `${name}/_revs_limit`, 3);
+  const repeat = () => send('PATCH', `${name}/a`, raise, { 'idempotency-key': 'k' });
+  expect((await repeat()).status).toBe(201);
+  await times(5, () => items.patch('a', raise));
+  expect((await repeat()).headers.get('tercet-write')).toBe('unknown');
+  expect(await items.get('a')).toMatchObject({ n: 6 });
+});
+
 it('refuses what a patch cannot keep', async () => {
   const { items, name } = await open('strategy=leaderless');
   for (const path of ['_design/a', '_local/a', 'a?rev=1-a', 'a?coordinator=client']

@@ -47,7 +47,16 @@ function drawCall(random: SeededRandom, revisions: ReadonlyMap<string, string>):
     ['PUT', `${path}?${ofWrite}`, document],
     ['POST', `?${ofWrite}`, rarely<object>(document, { n: 1 })],
     ['DELETE', `${path}?${_rev ? `rev=${_rev}` : ''}&sides=${rarely('all', 'x')}&${ofWrite}`],
-    ['PATCH', `${path}?${ofWrite}`, rarely<object>({ increment: { n: 1 } }, { increment: { text: 1 } }, { x: 1 })],
+    [
+      'PATCH',
+      `${path}?${ofWrite}`,
+      rarely<object>(
+        { increment: { n: 1 }, remember_key: false },
+        { unset: ['n'] },
+        { increment: { text: 1 } },
+        { x: 1 },
+      ),
+    ],
     ['POST', `/_find?${ofRead}`, { selector: { n: rarely<object>({ $gt: 2 }, { $x: 1 }) }, limit: 3 }],
     [
       'POST',

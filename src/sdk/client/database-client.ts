@@ -301,7 +301,7 @@ export class DatabaseClient<Body extends object> {
     if (this.#schema) await validatePatchBySchema(this.#schema, calls.parse(text));
     const hasKey = options.idempotencyKey !== undefined;
     const send = (idempotencyKey = options.idempotencyKey) => {
-      const body = { ...changes, ...(hasKey ? { remember_key: true } : { after: patched.get(name) }) };
+      const body = { ...changes, remember_key: hasKey, after: patched.get(name) };
       return this.#write(
         { method: 'PATCH', path, body },
         { ...options, ...left(), ...(idempotencyKey !== undefined && { idempotencyKey }) },

@@ -39,11 +39,12 @@ export async function patchDocument(
   const changes = parsePatch(patch, ['after', 'remember_key']);
   const { after, remember_key, ...named } = patch as JsonObject;
   const replication = services.databases.replication(database.name);
-  const remembersKey = remember_key === true;
+  const remembersKey = caller.idempotencyKey !== undefined && remember_key !== false;
   if (remembersKey && !usesLogReplication(replication))
     throw failure(
       'bad_request',
-      `A patch with a key of the program needs a single-leader database, not a ${replication.strategy} one.`,
+      `A patch with a key of the program needs a single-leader database, not a ${replication.strategy} one. ` +
+        'Over HTTP, you may send "remember_key": false instead, and retry=true with each repeat.',
     );
   if (database.leaderless !== undefined) await fetchByReadQuorum(caller, database, id);
   else if (isRetry && usesPullReplication(replication))
