@@ -1,9 +1,12 @@
 /** A private database for each user, in a cluster of three nodes. The tests build on each other. */
 
 import { createHash, randomBytes } from 'node:crypto';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
+import { failure } from '../../src/core/errors/errors.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
+import { ClusterNode } from '../../src/replication/cluster/cluster.ts';
 import { openEditor } from '../end-to-end/live-editors.ts';
 import { freePorts } from '../network/ports.ts';
 import { callOverSocket } from '../socket/raw-socket.ts';
@@ -146,6 +149,30 @@ describe('what an admin has taken from a user', () => {
     await ask('root', 1, 'PUT', ofJan);
     for (const user of ['ida', 'jan']) await ask('root', 1, 'PUT', `${databaseOf(user)}/_security`, rightsOf(user));
     await eventually(async () => (await statuses()).join() === '200,200', 'both have their databases');
+  });
+
+  describe.each(['stalls', 'fails'])('stays away if the leader %s right after it has created the database', (fault) => {
+    test.each([
+      { what: 'closed', method: 'PUT', path: '/_security', body: closed, status: 403 },
+      { what: 'removed', method: 'PUT', path: `/_people/removed-${fault}`, body: { right: 'none' }, status: 403 },
+      { what: 'deleted', method: 'DELETE', path: '', status: 404 },
+    ])('$what', async ({ body, method, path, status, what }) => {
+      const user = `${what}-${fault}`;
+      const { createDatabase } = ClusterNode.prototype;
+      const creation = vi.spyOn(ClusterNode.prototype, 'createDatabase');
+      onTestFinished(() => creation.mockRestore());
+      creation.mockImplementationOnce(async function (this: ClusterNode, ...request) {
+        await createDatabase.apply(this, request);
+        if (fault === 'fails') throw failure('service_unavailable');
+        await sleep(500);
+      });
+      await add(user);
+      await eventually(async () => nodes[0]!.databases.has(databaseOf(user).slice(1)), 'the database exists');
+      expect(await statusOf('root', 0, method, databaseOf(user) + path, body)).toBe(200);
+      const grant = `/_users/_local/tercet-per-user:${user}`;
+      await eventually(async () => (await statusOf('root', 1, 'GET', grant)) === 200, 'the leader is done');
+      expect(await statusOf(user, 1, 'GET', databaseOf(user))).toBe(status);
+    });
   });
 
   test('stays away when `member_only` makes mere members of earlier and new users', async () => {

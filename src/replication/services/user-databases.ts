@@ -17,7 +17,12 @@ export interface PerUserDatabaseServices {
    * Lets a request of a new user, or of an admin, wait until this node has that user's database with its access rights. The person of
    * an identity provider gets the database through this very request.
    * Undefined: there is nothing to wait for.
+   * @param changesCatalog whether the request deletes the database or changes its settings
    * @throws TercetError `service_unavailable`, or the reason why the database cannot be created
    */
-  whenReady(database: string, requester: Pick<Principal, 'by' | 'isAdmin' | 'name'>): Promise<void> | undefined;
+  whenReady(
+    database: string,
+    requester: Pick<Principal, 'by' | 'isAdmin' | 'name'>,
+    changesCatalog: boolean,
+  ): Promise<void> | undefined;
 }

@@ -38,6 +38,13 @@ export interface PerUserDatabasesContext extends Omit<UserDatabaseProvisionerCon
   readonly transport: Pick<PeerTransport, 'request'>;
 }
 
+interface WaitingRequest {
+  readonly database: string;
+  /** The sender, if an identity provider has signed them in. */
+  readonly person: string | undefined;
+  readonly changesCatalog: boolean;
+}
+
 export class PerUserDatabases implements PerUserDatabaseServices {
   readonly byOption: ReadonlyMap<string, string>;
   readonly provisioner: UserDatabaseProvisioner;
@@ -115,25 +122,26 @@ export class PerUserDatabases implements PerUserDatabaseServices {
   whenReady(
     database: string,
     { by, isAdmin, name }: Pick<Principal, 'by' | 'isAdmin' | 'name'>,
+    changesCatalog: boolean,
   ): Promise<void> | undefined {
     const { cluster, databases } = this.#context;
-    const person = by === 'token' ? name : undefined;
+    const request = { database, person: by === 'token' ? name : undefined, changesCatalog };
     if (databases.has(database)) {
-      const user = this.#waitingUser(database, person);
-      return user !== undefined && (isAdmin || user === name) ? this.#provide(database, person) : undefined;
+      const user = this.#waitingUser(request);
+      return user !== undefined && (isAdmin || user === name) ? this.#provide(request) : undefined;
     }
     // This node may not have heard yet of the user, or of the setting that gives users a database.
     const mayCome = isAdmin ? this.ownerOf(database) !== undefined : isDatabaseNamedAfterUser(database, name);
-    return mayCome && cluster.hasDocuments() ? this.#provide(database, person) : undefined;
+    return mayCome && cluster.hasDocuments() ? this.#provide(request) : undefined;
   }
 
   /** Tries for as long as a write waits for a leader, because the leader may fail between any two steps. */
-  async #provide(database: string, person: string | undefined): Promise<void> {
+  async #provide(request: WaitingRequest): Promise<void> {
     const { clock } = this.#context;
     const deadline = clock.monotonic() + leaderWaitTimeoutMs;
     for (;;) {
       try {
-        return await this.#provideOnce(database, person);
+        return await this.#provideOnce(request);
       } catch (cause) {
         const isTransient = cause instanceof PeerRequestError || (cause instanceof TercetError && cause.status === 503);
         if (!isTransient) throw cause;
@@ -144,10 +152,11 @@ export class PerUserDatabases implements PerUserDatabaseServices {
     }
   }
 
-  async #provideOnce(database: string, person: string | undefined): Promise<void> {
+  async #provideOnce(request: WaitingRequest): Promise<void> {
     const { cluster, transport } = this.#context;
+    const { person } = request;
     await cluster.readBarrier();
-    const user = this.#waitingUser(database, person);
+    const user = this.#waitingUser(request);
     if (user === undefined) return;
     const leader = await cluster.leader(0);
     if (leader.kind !== 'there')
@@ -157,14 +166,15 @@ export class PerUserDatabases implements PerUserDatabaseServices {
     await cluster.readBarrier();
   }
 
-  /** The user who is to get this database and does not have it yet, as far as this node knows. `person` asks with a token. */
-  #waitingUser(database: string, person: string | undefined): string | undefined {
+  /** The user who is to get this database and does not have it yet, as far as this node knows. */
+  #waitingUser({ changesCatalog, database, person }: WaitingRequest): string | undefined {
     const { databases } = this.#context;
     const user = this.ownerOf(database);
     if (user === undefined) return undefined;
     if (person !== undefined) return user === person && this.provisioner.isTokenUserDue(user) ? user : undefined;
     const hasIt = databases.has(database) && databases.get(database).security().members.names.includes(user);
-    return !hasIt && this.provisioner.isDue(user) ? user : undefined;
+    // Until the grant is recorded, a leader may repeat the steps. They would undo a deletion or a change of rights.
+    return (!hasIt || changesCatalog) && this.provisioner.isDue(user) ? user : undefined;
   }
 
   ownerOf(database: string): string | undefined {

@@ -104,6 +104,17 @@ describe.each([undefined, { votes: 'counter' } as const])("a provider's person, 
     await newProvisioner().provisionTokenUser('anna');
     expect(databases.get(ofAnna).security()).toEqual(adminsOnlySecurity);
   });
+
+  test('stays out of a database that an admin has closed right after its creation', async () => {
+    const { cluster, databases, newProvisioner } = await opened({}, replication);
+    const create = cluster.createDatabase.bind(cluster);
+    vi.spyOn(cluster, 'createDatabase').mockImplementation(async (...creation) => {
+      await create(...creation);
+      await databases.get(ofAnna).setSecurity(adminsOnlySecurity);
+    });
+    await newProvisioner().provisionTokenUser('anna');
+    expect(databases.get(ofAnna).security()).toEqual(adminsOnlySecurity);
+  });
 });
 
 test('earlier users get their databases once: the next leader looks at none of them, and no timer runs', async () => {

@@ -10,7 +10,8 @@
  *    leader finds it in the log behind the steps that it covers, and does the rest.
  * 3. Only a commit of `_users`, a change in the group or a failure starts work. No timer runs otherwise.
  * 4. A user gets a database once. A grant, which is a local document of `_users` too, records that until the user is deleted. So
- *    whatever an admin does to the database or to its `_security` afterwards stays.
+ *    whatever an admin does to the database or to its `_security` afterwards stays. A change that comes sooner waits for the grant
+ *    (per-user-databases.ts).
  * 5. The person of an identity provider is not in `_users`, and has no grant. The person's own request starts the steps, whenever the
  *    database is missing or nobody has written its settings.
  * 6. The creation itself has the user's right, because any settings without it look as if an admin had closed the database. The
@@ -116,7 +117,11 @@ export class UserDatabaseProvisioner extends UsersFeedBackgroundTask<UserDatabas
     try {
       cluster.log.requireLeading();
       const name = perUserDatabaseNameOf(section().database_prefix, person);
-      if (this.isTokenUserDue(person)) await this.#createAndAuthorize(name, person, this.#ownerRight());
+      if (!this.isTokenUserDue(person)) return;
+      // An admin's change does not wait for this person, and may close the database between the steps.
+      await this.#createAndAuthorize(name, (security) =>
+        this.isTokenUserDue(person) ? addUserToSecurity(security, person, this.#ownerRight()) : undefined,
+      );
     } finally {
       unlock();
     }
@@ -189,7 +194,7 @@ export class UserDatabaseProvisioner extends UsersFeedBackgroundTask<UserDatabas
     const isNew = known?.database !== name || known.incarnation !== users.incarnation;
     const isLowered = known?.right === 'admin' && right === 'member';
     if (!isNew && !isLowered && recorded !== undefined) return;
-    if (isNew) await this.#createAndAuthorize(name, user, right);
+    if (isNew) await this.#createAndAuthorize(name, (security) => addUserToSecurity(security, user, right));
     else if (isLowered && databases.has(name))
       await changes.changeSecurity(
         databases.get(name),
@@ -211,10 +216,12 @@ export class UserDatabaseProvisioner extends UsersFeedBackgroundTask<UserDatabas
     await changes.changeSecurity(databases.get(name), (latest) => removeUserFromSecurity(latest, user), this.audit);
   }
 
-  /** Creates the database if it is missing, and gives the user the right there. */
-  async #createAndAuthorize(name: string, user: string, right: PerUserDatabaseOwnerRight): Promise<void> {
+  /** Creates the database if it is missing, and gives its user a right there. `authorize` returns undefined to change nothing. */
+  async #createAndAuthorize(
+    name: string,
+    authorize: (security: SecurityObject) => SecurityObject | undefined,
+  ): Promise<void> {
     const { changes, cluster, databases, replicationOf, section } = this.context;
-    const authorize = (security: SecurityObject) => addUserToSecurity(security, user, right);
     if (databases.has(name)) return changes.changeSecurity(databases.get(name), authorize, this.audit);
     const { choice, fields } = replicationOf(section().strategy);
     // Invariant 6. A template gets `fields` only when all members take the settings of a creation.

@@ -8,7 +8,7 @@ import { parseDocumentPath } from '../input/request-url.ts';
 import { catchUpBeforeDenyingAccess } from './catch-up-rights.ts';
 import { handleOrForwardToLeader } from './leader-forwarding.ts';
 import { retryIfReplicaReplaced } from './replaced-replica.ts';
-import { routeByStrategy } from './strategy-routing.ts';
+import { isCatalogChangeRequest, routeByStrategy } from './strategy-routing.ts';
 import { handleDuringStrategySwitch } from './switching.ts';
 import { beginWriteTrace, writeTraceHeaderName } from './tracing.ts';
 
@@ -28,7 +28,9 @@ function rightsReady(exchange: ClientExchange, name: string): Promise<unknown> |
   const { method, principal, segments, services } = exchange;
   // An admin who creates the database of a user does not wait for the cluster to do the same.
   const isCreation = segments.length === 1 && method === 'PUT';
-  const userDatabaseReady = isCreation ? undefined : services.userDatabases?.whenReady(name, principal);
+  const userDatabaseReady = isCreation
+    ? undefined
+    : services.userDatabases?.whenReady(name, principal, isCatalogChangeRequest(exchange));
   return userDatabaseReady ?? catchUpBeforeDenyingAccess(exchange, name);
 }
 
