@@ -99,7 +99,10 @@ export class PointsTarget {
       // The first point of a command compares all databases. Only a later one relies on the changes that the node has noted.
       await backup.runOnce();
       await world.insist('admin', `PUT /_users/${bookmarkId}`, { page: random.hex(4) });
-      return (await backup.runOnce()) ? undefined : 'a cluster that is well gives no complete point';
+      if (await backup.runOnce()) return undefined;
+      // A point rightly names a replica that one node has set aside as a gap.
+      await Operator.of(world).deleteNodeLocalCopies();
+      return 'a cluster that is well gives no complete point';
     });
     const full = await takeBackupAtRest(world, random);
     if (full === undefined) throw new BrokenPromise(law, 'A cluster that is well gives no whole backup.');
