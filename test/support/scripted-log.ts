@@ -144,8 +144,9 @@ export class ScriptedRaftLog {
   }
 
   #statusSummary(): RaftStatusSummary {
-    const { applied, leader, leaderReady, term } = this.#status();
+    const { applied, epochs, leader, leaderReady, term } = this.#status();
     return {
+      epochs,
       visible: { index: asLogIndex(applied), term: asRaftTerm(term) },
       leader,
       term,

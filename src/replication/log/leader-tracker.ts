@@ -79,7 +79,7 @@ export class RaftLeaderTracker implements LeadershipServices {
 
   async waitForPosition({ index, term }: RaftGroupLogPosition, timeoutMs: number): Promise<void> {
     await this.#group.appliedThrough(index, timeoutMs);
-    const epoch = leaderEpochAtIndex(this.#group.status().epochs, asLogIndex(index));
+    const epoch = leaderEpochAtIndex(this.#group.statusSummary().epochs, asLogIndex(index));
     if ((epoch?.term ?? 0) !== term)
       throw failure('service_unavailable', 'The position was never committed, and its writes are gone.');
   }

@@ -15,6 +15,7 @@ export interface RaftStatusSummary {
   /** The name of the leader, if known. */
   readonly leader: string | undefined;
   readonly term: number;
+  readonly epochs: RaftNodeStatus['epochs'];
   /** See {@link RaftNodeStatus.leaderReady}. */
   readonly leaderReady: boolean;
   /**
@@ -100,12 +101,14 @@ export function buildRaftStatusSummary(
   source: RaftStateAndAppliedIndex | undefined,
   { visible, removal }: { readonly visible: LogPosition; readonly removal: RemovalLookup },
 ): RaftStatusSummary {
-  if (source === undefined) return { leader: undefined, term: 0, leaderReady: false, visible, removal: undefined };
+  if (source === undefined)
+    return { leader: undefined, term: 0, epochs: [], leaderReady: false, visible, removal: undefined };
   const { raft } = source;
   const leader = knownLeaderOf(raft);
   return {
     leader: leader === undefined ? undefined : nodeNameOfNodeId(leader),
     term: raft.term,
+    epochs: raft.epochs,
     leaderReady: isLeaderReady(source),
     visible,
     removal: leader === undefined ? removal() : undefined,
