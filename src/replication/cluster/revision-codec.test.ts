@@ -8,7 +8,7 @@ it('keeps the ids of a path, also those that are nearly hex digests', () => {
   const patterns = [/^[0-9a-f]{32}$/, /^[0-9a-f]{30,34}$/, /^[0-9a-f]{31}[A-Gz]$/];
   const id = fc.oneof(...patterns.map((pattern) => fc.stringMatching(pattern)));
   fc.assert(
-    fc.property(fc.array(id, { minLength: 1, maxLength: 3 }), (ids) => {
+    fc.property(fc.array(id, { minLength: 1, maxLength: 5 }), (ids) => {
       const revision = { ...replicatedRevision('one', 9, ids), attachments: [] };
       const prepared = prepareRevisionForPeerMessage(revision, ids, false);
       const writer = new ByteWriter(prepared.bytesMax);

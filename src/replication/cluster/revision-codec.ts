@@ -97,16 +97,27 @@ function writePathIds(writer: ByteWriter, ids: readonly string[]): void {
   }
 }
 
+function readPathIds(reader: ByteReader, count: number): string[] {
+  const ids: string[] = [];
+  if (count > 2) {
+    // As in writePathIds, one conversion serves all hex ids at the start of the path.
+    const digits = reader.peekHex(17 * count);
+    for (let at = 0; digits.startsWith('00', at); at += 34) ids.push(digits.slice(at + 2, at + 34));
+    reader.bytes(17 * ids.length);
+  }
+  while (ids.length < count) {
+    const length = reader.u8();
+    ids.push(length === 0 ? reader.hex(16) : reader.text(length));
+  }
+  return ids;
+}
+
 /** `hasFullPath`: whether the whole path came. The body is a view of the reader's bytes. @throws MalformedMessageError */
 export function decodeWireRevision(reader: ByteReader): { revision: RevisionWithHistory; hasFullPath: boolean } {
   const id = reader.utf8();
   const flags = reader.u8();
   const start = reader.f64();
-  const ids: string[] = [];
-  for (let left = reader.u32(); left > 0; left--) {
-    const length = reader.u8();
-    ids.push(length === 0 ? reader.hex(16) : reader.text(length));
-  }
+  const ids = readPathIds(reader, reader.u32());
   const first = ids[0];
   if (first === undefined || start < ids.length) throw new MalformedMessageError('a revision without its path');
   const attachments = (flags & flag.attachments) === 0 ? [] : attachmentsShape.decode(reader.bytes(reader.u32()));

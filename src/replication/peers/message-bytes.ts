@@ -116,6 +116,11 @@ export class ByteReader {
     return this.#buffer.toString('hex', at, at + bytes);
   }
 
+  /** The next bytes, which stay unread. */
+  peekHex(bytesMax: number): string {
+    return this.#buffer.toString('hex', this.#at, this.#at + bytesMax);
+  }
+
   u16(): number {
     return this.#buffer.readUInt16BE(this.#take(2));
   }

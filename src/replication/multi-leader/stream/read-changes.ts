@@ -6,7 +6,7 @@ import { assert, TercetError } from '../../../core/errors/errors.ts';
 import { type FeedPosition, formatFeedPosition, parseSinceToken } from '../../../core/replication/feed-position.ts';
 import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import type { Database } from '../../../storage/database/database.ts';
-import type { ChangeRow, OpenRevsReadOutcome } from '../../../storage/database/model.ts';
+import type { ChangeRow } from '../../../storage/database/model.ts';
 import { type RevisionWithHistory, toRevisionWithHistory } from '../../../storage/database/reading/full-revisions.ts';
 import type { OpenRevisionsOptions } from '../../../storage/database/reading/reads.ts';
 import { isDamagedDataError, readUnlessDamaged } from '../../../storage/store/damaged-values.ts';
@@ -116,25 +116,29 @@ function inlineRevisionsOf(
   { bodiesExceptOf, bytesMax }: ChangeFeedBatchReadOptions,
 ): readonly RevisionWithHistory[] | undefined {
   if (bodiesExceptOf === undefined || row.revisions.length > carriedLeavesMax) return undefined;
+  const isNew = ({ stamp }: Pick<RevisionWithHistory, 'stamp'>) =>
+    stamp !== undefined && !bodiesExceptOf.includes(parseHlcStampAuthor(stamp).node);
+  const sole = readSoleLeaf(database, row);
+  if (sole !== undefined && bodiesExceptOf.length > 0 && !isNew(sole.document)) return undefined;
+  // Most documents of an import have a single revision, whose path is known without the revision graph.
+  const isFirst = sole !== undefined && generationOf(sole.document.revision) === 1;
+  const leaves = isFirst ? [sole] : database.openRevisions(row.id, row.revisions, { latest: true, path: true });
   const carried: RevisionWithHistory[] = [];
   let bytes = 0;
-  for (const leaf of leavesOf(database, row)) {
+  for (const leaf of leaves) {
     if (leaf.kind === 'missing') continue;
     const revision = toRevisionWithHistory(leaf.document, database.fieldVersionsOf(leaf.document));
     bytes += revision.body.length + (revision.marks?.length ?? 0) + revision.path.ids.length;
     if (bytes > bytesMax * carriedShareMax) return undefined;
     carried.push(revision);
   }
-  const isNew = ({ stamp }: RevisionWithHistory) =>
-    stamp !== undefined && !bodiesExceptOf.includes(parseHlcStampAuthor(stamp).node);
   return bodiesExceptOf.length === 0 || carried.some(isNew) ? carried : undefined;
 }
 
-function leavesOf(database: Database, { id, revisions }: ChangeRow): Iterable<OpenRevsReadOutcome> {
-  // Most documents of an import have a single revision, whose path is known without the revision graph.
-  const first = revisions.length === 1 && generationOf(revisions[0]!) === 1 ? database.read(id) : undefined;
-  if (first?.kind === 'found' && first.document.revision === revisions[0]) return [first];
-  return database.openRevisions(id, revisions, { latest: true, path: true });
+/** Undefined unless the row has one leaf, which is still the live winner. */
+function readSoleLeaf(database: Database, { id, revisions }: ChangeRow) {
+  const winner = revisions.length === 1 ? database.read(id) : undefined;
+  return winner?.kind === 'found' && winner.document.revision === revisions[0] ? winner : undefined;
 }
 
 /** Leaves that were purged since the feed named them are left out. */
