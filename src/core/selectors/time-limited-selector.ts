@@ -83,6 +83,11 @@ export class TimeLimitedSelector {
     return this.#run('matches', json, { steps: this.#cost.steps * json.length, bytes: json.length });
   }
 
+  /** For a caller that keeps to its time slices. Undefined: the work needs the thread, and so {@link matches}. */
+  matchesIfCheap(json: Uint8Array): boolean | undefined {
+    return this.#cost.steps * json.length > mainThreadStepsMax ? undefined : this.#localEvaluator?.matches(json);
+  }
+
   /** The text of a document with only the fields that a query asks for beside its selector. */
   project(json: Uint8Array, paths: ProjectedFieldPaths): Promise<string> {
     const steps = (stepsOfProjection.document + stepsOfProjection.field * paths.length) * json.length;

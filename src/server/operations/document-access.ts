@@ -1,7 +1,7 @@
 /** The rights that depend on a single document. The right to its database is checked before an operation begins. */
 
 import type { DocumentRenderOptions } from '../../core/document/document.ts';
-import { renderDocument } from '../../core/document/document.ts';
+import { renderDocumentParts } from '../../core/document/document.ts';
 import { parseLosslessJson, stringifyLosslessJson } from '../../core/document/json/lossless-json.ts';
 import { TercetError } from '../../core/errors/errors.ts';
 import type { DocumentAccessHooks } from '../../replication/services/node-services.ts';
@@ -91,5 +91,9 @@ export function renderDocumentForReader(
   document: DocumentRevision,
   options?: DocumentRenderOptions,
 ): Uint8Array {
-  return applyAfterReadHook(caller, database, renderDocument(document, options));
+  const { head, rest } = renderDocumentParts(document, options);
+  // Node's pool of buffers is several times faster than the array of `renderDocument`, which browsers use too.
+  const rendered = Buffer.allocUnsafe(Buffer.byteLength(head) + rest.length);
+  rendered.set(rest, rendered.write(head));
+  return applyAfterReadHook(caller, database, rendered);
 }

@@ -2,8 +2,10 @@
 
 import { parseFieldPath } from '../../../core/document/json/field-paths.ts';
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
+import { documentFromIndexKey } from '../../../core/query/mango/covering-index.ts';
 import type { QueryPlan } from '../../../core/query/mango/planner.ts';
 import type { Database } from '../../../storage/database/database.ts';
+import type { DocumentReadOutcome, DocumentRevision } from '../../../storage/database/model.ts';
 import type { Caller } from '../caller.ts';
 import { renderDocumentForReader } from '../document-access.ts';
 import { encodePaginationBookmark, type PaginationBookmark } from './bookmark.ts';
@@ -16,7 +18,12 @@ import {
 import { type MangoFindRequest, parseMangoFindRequest } from './find-request.ts';
 import { loadMangoIndexesWithinLimit } from './index-documents.ts';
 import { beginLiveQuery } from './live-query-start.ts';
-import { type MangoExecutionStats, type MangoQueryExecution, scanQueryCandidates } from './scan-candidates.ts';
+import {
+  type MangoExecutionStats,
+  type MangoQueryExecution,
+  type QueryCandidate,
+  scanQueryCandidates,
+} from './scan-candidates.ts';
 
 /** Above this number of documents read for each result, CouchDB adds a warning. */
 const readForEachMax = 10;
@@ -53,7 +60,7 @@ export async function prepareFind(
   const missingIndexes = await suggestCreateMangoIndexRequests(database.name, request, plan);
   const writeTo = async (sink: FindAnswerSink) => {
     const counts: MangoExecutionStats = { keys: 0, documents: 0, quorumDocuments: 0 };
-    const execution = { caller, database, request, counts, skipping: { left: request.skip } };
+    const execution = { caller, database, request, counts };
     sink.text('{"docs":[');
     const { last, results } = await writeResults(sink, execution, plan);
     const bookmark = last === undefined ? request.bookmarkText : encodePaginationBookmark(last);
@@ -82,30 +89,68 @@ async function writeResults(
   execution: MangoQueryExecution,
   plan: QueryPlan,
 ): Promise<{ readonly results: number; readonly last: PaginationBookmark | undefined }> {
-  const { database, caller, request, skipping } = execution;
+  const { caller, database, request } = execution;
   const { fields, limit, selector } = request;
   const paths = fields?.map(parseFieldPath);
+  let { skip } = request;
   let results = 0;
   let last: PaginationBookmark | undefined;
   if (limit === 0) return { results, last };
-  for await (const candidate of scanQueryCandidates(execution, plan)) {
-    const rendered = candidate && renderDocumentForReader(caller, database, candidate.document);
-    const isMatch = rendered !== undefined && (await selector.matches(rendered));
-    if (isMatch && skipping.left > 0) skipping.left -= 1;
-    else if (isMatch) {
+  // Where the keys decide, the skipped documents are not read.
+  const covering = skip > 0 ? await coveringFieldsOf(request, plan) : undefined;
+  for await (const candidates of scanQueryCandidates(execution, plan)) {
+    await caller.yieldWhileConnected();
+    caller.mustHaveClient();
+    for (const candidate of candidates) {
+      const pause = caller.yieldWhileConnected();
+      if (pause !== undefined) await pause;
+      caller.mustHaveClient();
+      if (skip > 0 && covering !== undefined) {
+        const outline = documentFromIndexKey(covering, candidate.id, candidate.row?.key ?? []);
+        if (await selector.matches(JSON.stringify(outline))) skip -= 1;
+        continue;
+      }
+      const reading = readCandidate(execution, candidate);
+      const document = reading instanceof Promise ? await reading : reading;
+      if (document === undefined) continue;
+      const rendered = renderDocumentForReader(caller, database, document);
+      if (!(selector.matchesIfCheap(rendered) ?? (await selector.matches(rendered))) || skip-- > 0) continue;
       sink.text(results === 0 ? '\n' : ',\n');
       if (paths === undefined) sink.bytes(rendered);
       else sink.text(await selector.project(rendered, paths));
       if (sink.isFull) await sink.flush();
-      last = candidate?.bookmark;
-      results += 1;
-      if (results === limit) break;
+      last = candidate;
+      if (++results === limit) return { results, last };
     }
-    const pause = caller.yieldWhileConnected();
-    if (pause !== undefined) await pause;
-    caller.mustHaveClient();
   }
   return { results, last };
+}
+
+function coveringFieldsOf({ selector }: MangoFindRequest, plan: QueryPlan) {
+  if (plan.kind === 'index') return selector.covering(plan.index.fields);
+  return plan.kind === 'documents' ? selector.covering([]) : undefined;
+}
+
+/** Reads the present state, even if the index has an older one. With `r` above 1, a leaderless database asks that many replicas. */
+function readCandidate(
+  { caller, counts, database, request: { conflicts, r } }: MangoQueryExecution,
+  { document, id }: QueryCandidate,
+): DocumentRevision | undefined | Promise<DocumentRevision | undefined> {
+  const { leaderless } = caller.services;
+  const local = document ?? foundDocument(database.read(id, { conflicts }));
+  if (local === undefined) return undefined;
+  if (r === 1 || leaderless?.placementOf(database.name) === undefined) {
+    counts.documents += 1;
+    return local;
+  }
+  counts.quorumDocuments += 1;
+  return leaderless
+    .read(database.name, id, { r })
+    .then(({ reader }) => foundDocument((reader ?? database).read(id, { conflicts })));
+}
+
+function foundDocument(outcome: DocumentReadOutcome): DocumentRevision | undefined {
+  return outcome.kind === 'found' ? outcome.document : undefined;
 }
 
 /** Clients compare these texts, so they are CouchDB's. */

@@ -1,16 +1,12 @@
-/**
- * Runs the plan of a Mango query for find.ts: scans indexes or ids, and yields the documents that may
- * match, in the order of the response. Each is read in its present state, even if the index has an older one.
- */
+/** Runs the plan of a Mango query for find.ts: scans indexes or ids, and lists the documents that may match, in the order of the response. */
 
 import { failure } from '../../../core/errors/errors.ts';
 import { compareCodeUnits } from '../../../core/query/code-units.ts';
-import { documentFromIndexKey } from '../../../core/query/mango/covering-index.ts';
 import type { FieldValueInterval, FieldValueIntervals } from '../../../core/query/mango/intervals.ts';
 import { type IndexScan, idPlaceInIndex, type MangoIndex, type QueryPlan } from '../../../core/query/mango/planner.ts';
-import type { IndexSnapshot } from '../../../replication/services/indexes.ts';
+import type { IndexSnapshot, ScannedIndexRow } from '../../../replication/services/indexes.ts';
 import type { Database } from '../../../storage/database/database.ts';
-import type { DocumentRevision } from '../../../storage/database/model.ts';
+import type { AllDocumentsRow, DocumentRevision } from '../../../storage/database/model.ts';
 import type { Caller } from '../caller.ts';
 import { renderDocumentForReader } from '../document-access.ts';
 import type { PaginationBookmark } from './bookmark.ts';
@@ -23,9 +19,9 @@ import { compareStoredIds, type IdScan, type StoredIdRange, scanIdsByBytes, scan
 const unionIdsMax = 100_000;
 const allIds: FieldValueIntervals = [{ low: null, high: undefined }];
 
-export interface QueryCandidateDocument {
-  readonly document: DocumentRevision;
-  readonly bookmark: PaginationBookmark;
+export interface QueryCandidate extends PaginationBookmark {
+  /** Absent when the scan has not read it. */
+  readonly document?: DocumentRevision;
 }
 
 /** For `execution_stats`. */
@@ -40,12 +36,10 @@ export interface MangoQueryExecution {
   readonly database: Database;
   readonly request: MangoFindRequest;
   readonly counts: MangoExecutionStats;
-  /** Documents that the answer leaves out because of `skip`. Where an index decides, they are not read. */
-  readonly skipping: { left: number };
 }
 
-/** Yields undefined for a row without a document, so that the caller can let other requests run. */
-type CandidateScan = AsyncIterable<QueryCandidateDocument | undefined>;
+/** A list may be empty, so that the caller can let other requests run. */
+type CandidateScan = AsyncIterable<Iterable<QueryCandidate>>;
 
 export function scanQueryCandidates(execution: MangoQueryExecution, plan: QueryPlan): CandidateScan | [] {
   switch (plan.kind) {
@@ -66,7 +60,6 @@ async function* scanById(execution: MangoQueryExecution, ids: FieldValueInterval
   const { counts, database, caller, request } = execution;
   const { descending } = request.wanted;
   const after = request.bookmark?.id;
-  const isSkipped = await skippedByKey(execution, []);
   const read = ({ from, to }: StoredIdRange) => {
     const [startKey, endKey] = descending ? [to, from] : [from, to];
     const ends = { ...(startKey !== undefined && { startKey }), ...(endKey !== undefined && { endKey }) };
@@ -79,16 +72,14 @@ async function* scanById(execution: MangoQueryExecution, ids: FieldValueInterval
     if (hasIdOrder) for (const scan of scansFrom(after)) yield* scanIdsByCodeUnits(read, scan);
     else yield* scanIdsByBytes(read, scansFrom(), after);
   }
-  for await (const rows of chunks()) {
-    if (rows.length === 0) yield undefined;
+  function* candidatesOf(rows: readonly AllDocumentsRow[]) {
     for (const { document, id } of rows) {
-      const isWanted = document !== undefined && !id.startsWith('_design/') && id !== after;
-      if (isWanted) counts.keys += 1;
-      yield isWanted && !(isSkipped && (await isSkipped(id, [])))
-        ? found(execution, document, { id, hasIdOrder })
-        : undefined;
+      if (document === undefined || id.startsWith('_design/') || id === after) continue;
+      counts.keys += 1;
+      yield { id, hasIdOrder, document };
     }
   }
+  for await (const rows of chunks()) yield candidatesOf(rows);
 }
 
 /** The part of an interval from the bookmark on. Undefined if the interval contains no text. */
@@ -116,18 +107,18 @@ async function* scanIndex(execution: MangoQueryExecution, { index, ranges }: Ind
   const after = bookmark?.row && { key: bookmark.row.key, id: bookmark.id };
   const opened = await openIndex(execution, index);
   const rowsAtFirst = request.skip + request.limit;
-  const isSkipped = await skippedByKey(execution, index.fields);
   let excluded: ReadonlySet<string> | undefined;
   const onResumed = async () => {
     excluded = await idsToExcludeOnResume(execution, opened.sequence);
   };
-  for await (const rows of opened.scan({ ranges, descending: wanted.descending, after, rowsAtFirst }, onResumed))
+  function* candidatesOf(rows: readonly ScannedIndexRow[]) {
     for (const { id, key } of rows) {
       counts.keys += 1;
-      yield excluded?.has(id) || (isSkipped && (await isSkipped(id, key)))
-        ? undefined
-        : readCandidateById(execution, id, { id, row: { design, name, key }, hasIdOrder });
+      if (!excluded?.has(id)) yield { id, row: { design, name, key }, hasIdOrder };
     }
+  }
+  for await (const rows of opened.scan({ ranges, descending: wanted.descending, after, rowsAtFirst }, onResumed))
+    yield candidatesOf(rows);
 }
 
 /**
@@ -154,20 +145,6 @@ async function idsToExcludeOnResume(
   return ids;
 }
 
-/**
- * Tells whether a key shows that its document is left out: it does not match, or it is one of those that are skipped.
- * Undefined: no key does.
- */
-async function skippedByKey({ request: { selector }, skipping }: MangoQueryExecution, fields: readonly string[]) {
-  const covering = skipping.left === 0 ? undefined : await selector.covering(fields);
-  if (covering === undefined) return undefined;
-  return async (id: string, key: readonly unknown[]): Promise<boolean> => {
-    if (skipping.left === 0) return false;
-    if (await selector.matches(JSON.stringify(documentFromIndexKey(covering, id, key)))) skipping.left -= 1;
-    return true;
-  };
-}
-
 /** Yields documents by id, in the same order as a read of all documents. */
 async function* scanUnion(execution: MangoQueryExecution, scans: readonly IndexScan[]): CandidateScan {
   const { caller, request } = execution;
@@ -177,16 +154,13 @@ async function* scanUnion(execution: MangoQueryExecution, scans: readonly IndexS
   for await (const rows of rowsOfUnion(execution, scans)) {
     for (const { id } of rows) ids.add(id);
     if (ids.size > unionIdsMax) return yield* scanById(execution, allIds);
-    yield undefined;
+    yield [];
   }
   const hasIdOrder = sortsIdsByCodeUnits(caller, request);
   const compare = hasIdOrder ? compareCodeUnits : compareStoredIds;
   const sign = descending ? -1 : 1;
-  const inOrder = [...ids].sort((a, b) => sign * compare(a, b));
-  for (const id of inOrder) {
-    const isAfterBookmark = after === undefined || sign * compare(id, after) > 0;
-    yield isAfterBookmark ? readCandidateById(execution, id, { id, hasIdOrder }) : undefined;
-  }
+  const rest = [...ids].filter((id) => after === undefined || sign * compare(id, after) > 0);
+  yield rest.sort((a, b) => sign * compare(a, b)).map((id) => ({ id, hasIdOrder }));
 }
 
 /** Each index shows a moment of its own. A document that moves between two of them may be in neither, so changed ones count too. */
@@ -217,33 +191,4 @@ function openIndex({ database, caller, request }: MangoQueryExecution, index: Ma
     requester,
     design,
   });
-}
-
-// --- documents
-
-function readCandidateById(
-  execution: MangoQueryExecution,
-  id: string,
-  bookmark: PaginationBookmark,
-): Promise<QueryCandidateDocument | undefined> | undefined {
-  const { conflicts } = execution.request;
-  const [row] = execution.database.allDocumentsByIds([id], { includeDocuments: true, conflicts });
-  return row?.document === undefined ? undefined : found(execution, row.document, bookmark);
-}
-
-/** With `r` above 1 a document of a leaderless database is read from that many replicas. */
-async function found(
-  { counts, database, caller, request }: MangoQueryExecution,
-  document: DocumentRevision,
-  bookmark: PaginationBookmark,
-): Promise<QueryCandidateDocument | undefined> {
-  const { leaderless } = caller.services;
-  if (request.r === 1 || leaderless?.placementOf(database.name) === undefined) {
-    counts.documents += 1;
-    return { document, bookmark };
-  }
-  counts.quorumDocuments += 1;
-  const { reader } = await leaderless.read(database.name, document.id, { r: request.r });
-  const outcome = (reader ?? database).read(document.id, { conflicts: request.conflicts });
-  return outcome.kind === 'found' ? { document: outcome.document, bookmark } : undefined;
 }

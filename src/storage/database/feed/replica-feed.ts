@@ -304,7 +304,8 @@ export class ReplicaChangesFeed {
 
   #indexFeedContext() {
     const { liveList, place } = this.#database;
-    return { ...this.#context, chapters: this.#chapters.all, liveList, place };
+    const { digest, keys, store } = this.#context;
+    return { digest, keys, store, chapters: this.#chapters.all, liveList, place };
   }
 
   changesAfter(place: number): Promise<number> {

@@ -80,9 +80,8 @@ export function readDocument(
   const record = readDocumentHeadRecord(context, id);
   if (record === undefined) return { kind: 'missing' };
   if (!needsGraph(options)) {
-    const { winner, deleted } = decodeDocumentHeadSummary(record);
-    if (deleted) return { kind: 'deleted' };
-    return { kind: 'found', document: { id, revision: winner, deleted, ...decodeWinnerBody(record) } };
+    const document = decodeWinningRevision(record, id);
+    return document.deleted ? { kind: 'deleted' } : { kind: 'found', document };
   }
   const head = decodeDocumentHead(id, record);
   if (options.revision === undefined) {
@@ -99,7 +98,8 @@ export function readDocument(
 /** The winner, deleted or not, as lists with documents show it. */
 export function decodeWinningRevision(record: Uint8Array, id: string): DocumentRevision {
   const { winner, deleted } = decodeDocumentHeadSummary(record);
-  return { id, revision: winner, deleted, ...decodeWinnerBody(record) };
+  const { attachments, body, stamp } = decodeWinnerBody(record);
+  return { id, revision: winner, deleted, attachments, body, stamp };
 }
 
 /**

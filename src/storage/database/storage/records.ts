@@ -101,7 +101,7 @@ export function decodeDocumentHead(id: string, record: Uint8Array): DocumentHead
   const bodyStart = attachmentsStart + bytes.readUInt32BE(13);
   const { deleted, sequence, winner } = decodeDocumentHeadSummary(bytes);
   const graph = largeGraphs.decode(winner, bytes.subarray(graphStart, attachmentsStart));
-  const attachments = decodeAttachments(bytes.subarray(attachmentsStart, bodyStart));
+  const attachments = decodeAttachments(bytes, attachmentsStart, bodyStart);
   return { id, sequence, graph, winner, deleted, attachments, body: bytes.subarray(bodyStart), stamp };
 }
 
@@ -131,7 +131,7 @@ export function decodeWinnerBody(record: Uint8Array): RevisionBodyRecord {
   const { stamp, graphStart } = headStamp(bytes);
   const attachmentsStart = graphStart + bytes.readUInt32BE(9);
   const bodyStart = attachmentsStart + bytes.readUInt32BE(13);
-  const attachments = decodeAttachments(bytes.subarray(attachmentsStart, bodyStart));
+  const attachments = decodeAttachments(bytes, attachmentsStart, bodyStart);
   return { attachments, body: bytes.subarray(bodyStart), stamp };
 }
 
@@ -154,7 +154,7 @@ export function decodeRevisionBody(record: Uint8Array): RevisionBodyRecord {
   const stamp = isStamped ? decodeStamp(bytes, 4) : undefined;
   const start = isStamped ? 4 + stampLength(bytes, 4) : 4;
   const bodyStart = start + (isStamped ? lengths - BODY_STAMPED : lengths);
-  const attachments = decodeAttachments(bytes.subarray(start, bodyStart));
+  const attachments = decodeAttachments(bytes, start, bodyStart);
   return { attachments, body: bytes.subarray(bodyStart), stamp };
 }
 
@@ -243,8 +243,8 @@ function encodeAttachments(attachments: readonly AttachmentStub[]): Uint8Array {
   return attachments.length === 0 ? EMPTY : Buffer.from(JSON.stringify(attachments));
 }
 
-function decodeAttachments(bytes: Buffer): readonly AttachmentStub[] {
-  return bytes.length === 0 ? NO_ATTACHMENTS : decodeJsonRecord(bytes);
+function decodeAttachments(bytes: Buffer, start: number, end: number): readonly AttachmentStub[] {
+  return start === end ? NO_ATTACHMENTS : decodeJsonRecord(bytes.subarray(start, end));
 }
 
 export function putJsonRecordOperation(key: Uint8Array, record: unknown): StoreOperation {
