@@ -182,8 +182,9 @@ export class RevisionIdStringBuilder {
 
   strings(): string[] {
     const codes = this.#codes.subarray(0, this.#length);
-    // Below about two hundred characters, starting the decoder costs more than it saves.
-    const all = this.#length < 200 ? String.fromCharCode(...codes) : latin1.decode(codes);
+    // Below about two hundred characters, starting the decoder costs more than it saves. A spread would iterate.
+    const all: string =
+      this.#length < 200 ? Reflect.apply(String.fromCharCode, undefined, codes) : latin1.decode(codes);
     return this.#starts.map((start, i) => all.slice(start, this.#starts[i + 1] ?? this.#length));
   }
 }

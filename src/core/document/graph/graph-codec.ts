@@ -21,11 +21,11 @@ import {
 import { compareRevisions, generationOf, parseRevision, type RevisionId, revisionGenerationMax } from './revision.ts';
 import { indexOfRevision, type RevisionGraph, type RevisionGraphNode } from './revision-graph.ts';
 
-const manyNodes = 1;
+export const manyNodesGraphVersion = 1;
 const oneNode = 2;
 const packedRevisionDigestBytes = 16;
 
-const flag = {
+export const revisionNodeFlags = {
   deleted: 1,
   stored: 2,
   /** The digest is text, not 32 hex digits. */
@@ -36,6 +36,7 @@ const flag = {
   parentList: 32,
   all: 63,
 } as const;
+const flag = revisionNodeFlags;
 
 export interface EncodedRevisionGraph {
   readonly graph: RevisionGraph;
@@ -43,7 +44,7 @@ export interface EncodedRevisionGraph {
 }
 
 export function encodeRevisionGraph({ nodes }: RevisionGraph): Uint8Array {
-  return encodeNodes(nodes, { from: 0, to: nodes.length });
+  return encodeRevisionNodes(nodes, { from: 0, to: nodes.length });
 }
 
 /**
@@ -71,8 +72,8 @@ export function encodeRevisionGraphIncrementally(graph: RevisionGraph, before: E
   const isUnchanged = (parent: ParentReference) => (typeof parent === 'number' ? next + parent < shared : endsShared);
   for (; next < shared && skipNode(reader).every(isUnchanged); next++) end = reader.offset;
 
-  const front = encodeNodes(nodes, { from: 0, to: added + 1 });
-  const back = encodeNodes(nodes, { from: added + next, to: nodes.length });
+  const front = encodeRevisionNodes(nodes, { from: 0, to: added + 1 });
+  const back = encodeRevisionNodes(nodes, { from: added + next, to: nodes.length });
   const bytes = new Uint8Array(front.length + end - start + back.length);
   bytes.set(front);
   bytes.set(before.bytes.subarray(start, end), front.length);
@@ -80,16 +81,19 @@ export function encodeRevisionGraphIncrementally(graph: RevisionGraph, before: E
   return bytes;
 }
 
-/** A part of a graph's bytes. The part with the first node begins with the version. */
-function encodeNodes(nodes: readonly RevisionGraphNode[], { from, to }: { from: number; to: number }): Uint8Array {
+/** A part of a graph's bytes. The part with the first node begins with the version, and the `count` of all nodes. */
+export function encodeRevisionNodes(
+  nodes: readonly RevisionGraphNode[],
+  { count = nodes.length, from, to }: { from: number; to: number; count?: number },
+): Uint8Array {
   let bytesMax = 12;
   for (let i = from; i < to; i++) bytesMax += bytesMaxOf(nodes[i]!);
   const writer = new RevisionGraphByteWriter(bytesMax);
   const state: WriteState = { generation: 0, parent: undefined, parentIndex: -1 };
   if (from > 0) state.generation = generationOf(nodes[from - 1]!.revision);
   else {
-    writer.byte(nodes.length === 1 ? oneNode : manyNodes);
-    if (nodes.length !== 1) writer.number(nodes.length);
+    writer.byte(count === 1 ? oneNode : manyNodesGraphVersion);
+    if (count !== 1) writer.number(count);
   }
   for (let i = from; i < to; i++) writeNode(writer, nodes, i, state);
   return writer.toBytes();
@@ -162,7 +166,8 @@ export function countEncodedRevisions(bytes: Uint8Array, offset = 0): number {
 export function decodeRevisionGraph(bytes: Uint8Array, offset = 0): RevisionGraph {
   const reader = new RevisionGraphByteReader(bytes, offset);
   const version = reader.byte();
-  if (version !== manyNodes && version !== oneNode) throw new DamagedRevisionGraphError(`unknown version ${version}`);
+  if (version !== manyNodesGraphVersion && version !== oneNode)
+    throw new DamagedRevisionGraphError(`unknown version ${version}`);
   const count = version === oneNode ? 1 : reader.number();
   // A node takes at least three bytes, so a damaged count cannot ask for much memory.
   if (count > bytes.length / 3) throw new DamagedRevisionGraphError('more nodes than bytes');

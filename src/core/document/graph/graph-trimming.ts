@@ -14,18 +14,16 @@ import {
   isLeafRevision,
   type RevisionGraph,
   type RevisionGraphNode,
-  shortenRevisionChain,
 } from './revision-graph.ts';
 
 /** Keeps the nearest `limit` revisions of every leaf, including itself. All leaves stay. */
 export function stemRevisionGraph(graph: RevisionGraph, limit: number): RevisionGraph {
+  if (graph.chain !== undefined) return graph.chain.length > limit ? graph.chain.stem(limit) : graph;
   const newest = graph.nodes[0];
   if (newest === undefined || graph.nodes.length <= limit) return graph;
   // Each step back lowers the generation, so a graph with few generations has no revision that is far away.
   const oldest = graph.nodes.at(-1)!;
   if (generationOf(newest.revision) - generationOf(oldest.revision) < limit) return graph;
-  const chain = shortenRevisionChain(graph, limit);
-  if (chain !== undefined) return chain;
   // The distance to the nearest leaf, counted from 0. Children come before their parents, so one pass is enough.
   const { nodes } = graph;
   const distances = new Uint32Array(nodes.length);

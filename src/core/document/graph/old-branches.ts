@@ -16,16 +16,17 @@
 
 import { generationOf } from './revision.ts';
 import type { RevisionGraph, RevisionGraphNode } from './revision-graph.ts';
+import { revisionNodesOf } from './revision-graph.ts';
 import { looksLikeDerivedTombstone } from './tree-projection.ts';
 
 /** Branches of so many generations are remembered even where thousands have written at once. */
 export const keptBranchGenerationsMin = 32;
 
 /** The horizon: the highest generation behind the newest `count` revisions; 0 when there is none. It never falls while a document grows. */
-export function branchCutoffForRevisionLimit({ leaves, nodes }: RevisionGraph, count: number): number {
-  const last = nodes[count - 1];
+export function branchCutoffForRevisionLimit(graph: RevisionGraph, count: number): number {
+  const last = revisionNodesOf(graph).at(count - 1);
   if (last === undefined) return 0;
-  const recent = generationOf(leaves[0]!.revision) - keptBranchGenerationsMin;
+  const recent = generationOf(graph.leaves[0]!.revision) - keptBranchGenerationsMin;
   return Math.max(0, Math.min(generationOf(last.revision) - 1, recent));
 }
 

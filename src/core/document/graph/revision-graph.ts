@@ -36,6 +36,37 @@ export interface RevisionGraph {
   readonly nodes: readonly RevisionGraphNode[];
   /** Best first: the winner, then the other live leaves, then the tombstones. */
   readonly leaves: readonly RevisionGraphNode[];
+  /** Present for a history without branches whose `nodes` are decoded only on demand. */
+  readonly chain?: RevisionChain;
+}
+
+/** The nodes of a graph, for code that looks at a few of them. No index is negative. */
+interface RevisionNodeList {
+  readonly length: number;
+  at(index: number): RevisionGraphNode | undefined;
+  slice(from?: number, to?: number): RevisionGraphNode[];
+}
+
+/** A history in which each node is the only child of the next one, and one generation above it. */
+export interface RevisionChain extends RevisionNodeList {
+  /** -1 for a revision that is no node. */
+  indexOf(revision: RevisionId): number;
+  digests(from: number, to: number): string[];
+  /** False only when no digest begins with these hex digits. */
+  mayHaveDigestPrefix(hex: string): boolean;
+  /** Undefined unless the node continues the chain. */
+  withChild(node: RevisionGraphNode): RevisionGraph | undefined;
+  /** Keeps so many of the newest nodes. */
+  stem(length: number): RevisionGraph;
+}
+
+/** Equals `graph.nodes`, without decoding a whole chain. Code that runs for every edit uses it. */
+export function revisionNodesOf(graph: RevisionGraph): RevisionNodeList {
+  return graph.chain ?? graph.nodes;
+}
+
+export function revisionCountOf(graph: RevisionGraph = emptyRevisionGraph): number {
+  return revisionNodesOf(graph).length;
 }
 
 export function isInConflict({ leaves }: RevisionGraph): boolean {
@@ -50,6 +81,7 @@ const mergedParentCounts = new WeakMap<RevisionGraph, number>();
 
 /** The parents of all merges, without their tree parents. */
 export function countMergedParents(graph: RevisionGraph): number {
+  if (graph.chain !== undefined) return 0;
   if (graph.nodes.length < largeGraphNodesMin) return countMergedParentsOf(graph.nodes);
   const count = mergedParentCounts.get(graph) ?? countMergedParentsOf(graph.nodes);
   mergedParentCounts.set(graph, count);
@@ -58,14 +90,6 @@ export function countMergedParents(graph: RevisionGraph): number {
 
 function countMergedParentsOf(nodes: readonly RevisionGraphNode[]): number {
   return nodes.reduce((sum, { parents }) => sum + Math.max(0, parents.length - 1), 0);
-}
-
-/** The newest revisions of a graph that has one leaf and no merge. Undefined for any other graph. */
-export function shortenRevisionChain(graph: RevisionGraph, length: number): RevisionGraph | undefined {
-  if (graph.leaves.length !== 1 || countMergedParents(graph) > 0) return undefined;
-  const shortened = { nodes: graph.nodes.slice(0, length), leaves: graph.leaves };
-  mergedParentCounts.set(shortened, 0);
-  return shortened;
 }
 
 /**
@@ -86,8 +110,14 @@ export function winningLeafOf(graph: RevisionGraph): RevisionGraphNode | undefin
   return graph.leaves[0];
 }
 
+/** -1 for a revision that is no node. */
+export function indexInRevisionGraph(graph: RevisionGraph, revision: RevisionId): number {
+  return graph.chain?.indexOf(revision) ?? indexOfRevision(graph.nodes, revision);
+}
+
 export function findRevisionGraphNode(graph: RevisionGraph, revision: RevisionId): RevisionGraphNode | undefined {
-  return graph.nodes[indexOfRevision(graph.nodes, revision)];
+  const index = indexInRevisionGraph(graph, revision);
+  return index < 0 ? undefined : revisionNodesOf(graph).at(index);
 }
 
 /** For a revision that the caller has taken from this graph, or has added to it. */
@@ -112,6 +142,8 @@ export function isLeafRevision(graph: RevisionGraph, revision: RevisionId): bool
 /** Adds one revision. It keeps the names of parents that the graph does not know; see invariant 3. */
 export function addRevision(graph: RevisionGraph, added: RevisionGraphNode): AddRevisionResult {
   const node = normalizedNode(graph, added);
+  const longer = graph.chain?.withChild(node);
+  if (longer !== undefined) return { graph: longer, outcome: 'new_leaf' };
   const { nodes, leaves } = graph;
   if (nodes.length === 0) return { graph: { nodes: [node], leaves: [node] }, outcome: 'new_leaf' };
   const index = lowerBound(nodes, node, compareByRevision);
@@ -220,6 +252,18 @@ export function isParentOfAnyRevision(
 
 export function countRevisionsAboveGeneration(nodes: readonly RevisionGraphNode[], generation: number): number {
   return lowerBound(nodes, generation, (node) => generation - generationOf(node.revision));
+}
+
+/** Both generations are included. */
+export function revisionsInGenerations(
+  graph: RevisionGraph,
+  { high, low }: { readonly low: number; readonly high: number },
+): readonly RevisionGraphNode[] {
+  const countAbove = (generation: number) =>
+    graph.chain
+      ? Math.max(0, generationOf(graph.leaves[0]!.revision) - generation)
+      : countRevisionsAboveGeneration(graph.nodes, generation);
+  return revisionNodesOf(graph).slice(countAbove(high), countAbove(low - 1));
 }
 
 function compareByRevision(a: RevisionGraphNode, b: RevisionGraphNode): number {

@@ -112,7 +112,7 @@ describe('the way back', () => {
   });
 
   it('is asked of known revisions only', () => {
-    expect(() => revisionPathOf(diamond, '4-e' as RevisionId)).toThrow('of the graph');
+    expect(() => revisionPathOf(diamond, '4-e' as RevisionId)).toThrow('is in that graph');
   });
 });
 

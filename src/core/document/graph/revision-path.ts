@@ -22,11 +22,14 @@ import {
   addRevisionBranch,
   buildRevisionGraph,
   hasKnownAncestry,
+  indexInRevisionGraph,
   indexOfRevision,
   isLeafRevision,
   isParentOfAnyRevision,
+  type RevisionChain,
   type RevisionGraph,
   type RevisionGraphNode,
+  revisionGraphNodeOf,
   unionRevisionGraphs,
 } from './revision-graph.ts';
 import { isDerivedTombstone, looksLikeDerivedTombstone, parentOfDerivedTombstone } from './tree-projection.ts';
@@ -42,18 +45,35 @@ export function revisionPathOf(
   revision: RevisionId,
   until?: ReadonlySet<RevisionId>,
 ): RevisionPath {
-  let index = indexOfRevision(graph.nodes, revision);
-  assert(index >= 0, 'a path starts at a revision of the graph');
-  const { parents } = graph.nodes[index]!;
-  const ids: string[] = [];
-  while (index >= 0) {
-    const node = graph.nodes[index]!;
-    ids.push(revisionDigestOf(node.revision));
-    const parent = until?.has(node.revision) ? undefined : node.parents[0];
-    index = parent === undefined ? -1 : indexOfRevision(graph.nodes, parent, index + 1);
-  }
+  const { parents } = revisionGraphNodeOf(graph, revision);
+  const ids = graph.chain ? digestsInChain(graph.chain, revision, until) : digestsByTreeParents(graph, revision, until);
   if (ids.length === 1 && parents[0] !== undefined) ids.push(revisionDigestOf(parents[0]));
   return { start: generationOf(revision), ids };
+}
+
+function digestsInChain(chain: RevisionChain, revision: RevisionId, until: Iterable<RevisionId> = []): string[] {
+  const from = chain.indexOf(revision);
+  let to = chain.length;
+  for (const end of until) {
+    const index = chain.indexOf(end);
+    if (index >= from) to = Math.min(to, index + 1);
+  }
+  return chain.digests(from, to);
+}
+
+function digestsByTreeParents(
+  { nodes }: RevisionGraph,
+  revision: RevisionId,
+  until?: ReadonlySet<RevisionId>,
+): string[] {
+  const ids: string[] = [];
+  for (let index = indexOfRevision(nodes, revision); index >= 0; ) {
+    const node = nodes[index]!;
+    ids.push(revisionDigestOf(node.revision));
+    const parent = until?.has(node.revision) ? undefined : node.parents[0];
+    index = parent === undefined ? -1 : indexOfRevision(nodes, parent, index + 1);
+  }
+  return ids;
 }
 
 /** The path back from a derived tombstone. When a merge arrived without its other parents, only their names are known. */
@@ -138,9 +158,13 @@ function countUnknown(graph: RevisionGraph, path: RevisionPath): { count: number
   let count = 0;
   let index = -1;
   while (count < path.ids.length) {
-    index = indexOfRevision(graph.nodes, formatRevisionId(path.start - count, path.ids[count]!));
+    index = indexInRevisionGraph(graph, formatRevisionId(path.start - count, path.ids[count]!));
     if (index >= 0) break;
     count++;
+  }
+  if (graph.chain !== undefined && index >= 0) {
+    const known = graph.chain.digests(index, index + path.ids.length - count);
+    return { count, restIsKnown: path.ids.every((id, at) => at < count || id === known[at - count]) };
   }
   for (let i = count + 1; i < path.ids.length; i++) {
     const parent = graph.nodes[index]?.parents[0];
@@ -173,7 +197,7 @@ function outcomeOf(
 /** Best first. A leaf gives itself, and a revision that the graph lacks gives none. */
 export function descendantLeavesOf(graph: RevisionGraph, revision: RevisionId): readonly RevisionGraphNode[] {
   if (graph.leaves[0]?.revision === revision) return [graph.leaves[0]];
-  const start = indexOfRevision(graph.nodes, revision);
+  const start = indexInRevisionGraph(graph, revision);
   if (start < 0) return [];
   if (graph.leaves.length === 1) return graph.leaves;
   if (isLeafRevision(graph, revision)) return [graph.nodes[start]!];
@@ -203,7 +227,7 @@ export function revisionsMissingFromGraph(
   digest: DigestFunction,
 ): MissingRevisions {
   const missing = [...new Set(revisions)].filter(
-    (revision) => indexOfRevision(graph.nodes, revision) < 0 && !isKnownTombstone(graph, revision, digest),
+    (revision) => indexInRevisionGraph(graph, revision) < 0 && !isKnownTombstone(graph, revision, digest),
   );
   if (missing.length === 0) return { missing: [], possibleAncestors: [] };
   const highest = generationOf(missing.reduce((a, b) => (compareRevisions(a, b) >= 0 ? a : b)));

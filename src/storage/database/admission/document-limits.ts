@@ -9,7 +9,12 @@
 import { limits } from '../../../core/config/config.ts';
 import { stemRevisionGraph } from '../../../core/document/graph/graph-trimming.ts';
 import { generationOf } from '../../../core/document/graph/revision.ts';
-import { countMergedParents, type RevisionGraph } from '../../../core/document/graph/revision-graph.ts';
+import {
+  countMergedParents,
+  type RevisionGraph,
+  revisionCountOf,
+  revisionNodesOf,
+} from '../../../core/document/graph/revision-graph.ts';
 import { isJsonObject, keysInSourceOrder } from '../../../core/document/json/json-values.ts';
 import { failure, type TercetError } from '../../../core/errors/errors.ts';
 import type { DocumentEdit, ValidatableWrite } from '../model.ts';
@@ -79,11 +84,12 @@ function tooManyAttachments(): TercetError {
   return failure('forbidden', reason, { limit: 'documentAttachmentsMax' });
 }
 
-function highestGenerationOf({ nodes: [newest] }: RevisionGraph): number {
+function highestGenerationOf(graph: RevisionGraph): number {
+  const newest = revisionNodesOf(graph).at(0);
   return newest === undefined ? 0 : generationOf(newest.revision);
 }
 
 /** Each further parent of a merge counts like a revision, because clients see a tombstone for it. */
 function sizeOf(graph: RevisionGraph): number {
-  return graph.nodes.length + countMergedParents(graph);
+  return revisionCountOf(graph) + countMergedParents(graph);
 }

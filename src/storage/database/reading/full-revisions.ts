@@ -12,7 +12,11 @@ import {
   type RevisionId,
   revisionDigestOf,
 } from '../../../core/document/graph/revision.ts';
-import { findRevisionGraphNode, type RevisionGraph } from '../../../core/document/graph/revision-graph.ts';
+import {
+  findRevisionGraphNode,
+  type RevisionGraph,
+  revisionCountOf,
+} from '../../../core/document/graph/revision-graph.ts';
 import { derivedTombstonePathOf, revisionPathOf } from '../../../core/document/graph/revision-path.ts';
 import {
   derivedTombstoneIdOf,
@@ -94,9 +98,9 @@ export function readBatchRevisionsWithHistory(
     const merged = parentOfDerivedTombstone(graph, revision, digest);
     return merged === undefined ? [] : [branchTombstone(graph, id, merged, digest)];
   }
-  if (graph.nodes.length === 1) return [made];
+  if (revisionCountOf(graph) === 1) return [made];
   // Nodes are in falling order, so the first ones are enough for most histories.
-  const hasMerge = graph.nodes.slice(0, recentNodes).some(({ parents }) => parents.length > 1);
+  const hasMerge = !graph.chain && graph.nodes.slice(0, recentNodes).some(({ parents }) => parents.length > 1);
   return hasMerge ? [...mergedBranchTombstones(graph, made, digest), made] : [made];
 }
 

@@ -7,7 +7,9 @@
  *     decode   when the bytes are equal, returns the known graph
  *     encode   copies the bytes of the nodes that the graph shares with a known one
  *
- * Both give the same results as graph-codec.ts, whatever the cache holds. So all databases share it, and nothing invalidates it.
+ * A history without branches needs no cache for that (packed-chain.ts). The cache only keeps the nodes that its readers have decoded.
+ *
+ * The results equal those of graph-codec.ts, whatever the cache holds. So all databases share it, and nothing invalidates it.
  */
 
 import {
@@ -18,8 +20,15 @@ import {
   encodeRevisionGraphIncrementally,
 } from '../../../core/document/graph/graph-codec.ts';
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
-import { largeGraphNodesMin, type RevisionGraph } from '../../../core/document/graph/revision-graph.ts';
+import {
+  largeGraphNodesMin,
+  type RevisionGraph,
+  revisionCountOf,
+} from '../../../core/document/graph/revision-graph.ts';
+import { PackedRevisionChain } from './packed-chain.ts';
 
+/** A graph keeps at most so many other bytes of its record in memory. */
+const sharedBytesMax = 4_096;
 const bytesMax = 4_000_000;
 const graphsMax = 128;
 const allBytesMax = 8_000_000;
@@ -35,24 +44,29 @@ export class LargeRevisionGraphCache {
   #allBytes = 0;
 
   encode(winner: RevisionId, graph: RevisionGraph): Uint8Array {
-    if (graph.nodes.length < largeGraphNodesMin) return encodeRevisionGraph(graph);
-    const previous = graph.nodes.find(({ revision }) => this.#known.has(revision))?.revision;
+    if (revisionCountOf(graph) < largeGraphNodesMin) return encodeBeside(graph, undefined);
+    const previous = this.#newestKnownIn(graph);
     const before = previous && this.#known.get(previous);
-    const bytes = before ? encodeRevisionGraphIncrementally(graph, before) : encodeRevisionGraph(graph);
+    const bytes = encodeBeside(graph, before);
     if (before?.previous !== undefined) this.#forget(before.previous);
-    this.#remember(winner, { graph, bytes, previous });
+    this.#remember(winner, { graph: PackedRevisionChain.read(bytes, graph) ?? graph, bytes, previous });
     return bytes;
   }
 
   /** @throws DamagedRevisionGraphError */
   decode(winner: RevisionId, bytes: Uint8Array): RevisionGraph {
-    if (countEncodedRevisions(bytes) < largeGraphNodesMin) return decodeRevisionGraph(bytes);
-    const known = this.#known.get(winner);
+    const isLarge = countEncodedRevisions(bytes) >= largeGraphNodesMin;
+    const known = isLarge ? this.#known.get(winner) : undefined;
     if (known !== undefined && Buffer.compare(known.bytes, bytes) === 0) return known.graph;
-    const graph = decodeRevisionGraph(bytes);
-    // The bytes may be part of a much longer buffer, which a copy does not keep in memory.
-    this.#remember(winner, { graph, bytes: new Uint8Array(bytes) });
+    const own = bytes.buffer.byteLength - bytes.length > sharedBytesMax ? new Uint8Array(bytes) : bytes;
+    const graph = PackedRevisionChain.read(own) ?? decodeRevisionGraph(own);
+    if (isLarge) this.#remember(winner, { graph, bytes: own });
     return graph;
+  }
+
+  #newestKnownIn(graph: RevisionGraph): RevisionId | undefined {
+    const nodes = graph instanceof PackedRevisionChain ? graph.decodedNodes : graph.nodes;
+    return nodes.find(({ revision }) => this.#known.has(revision))?.revision;
   }
 
   #remember(winner: RevisionId, known: KnownGraph): void {
@@ -70,4 +84,9 @@ export class LargeRevisionGraphCache {
     this.#allBytes -= this.#known.get(winner)?.bytes.length ?? 0;
     this.#known.delete(winner);
   }
+}
+
+function encodeBeside(graph: RevisionGraph, before: EncodedRevisionGraph | undefined): Uint8Array {
+  if (graph instanceof PackedRevisionChain) return graph.encode();
+  return before ? encodeRevisionGraphIncrementally(graph, before) : encodeRevisionGraph(graph);
 }

@@ -25,6 +25,7 @@ import {
   findRevisionGraphNode,
   isLeafRevision,
   type RevisionGraph,
+  revisionCountOf,
 } from '../../../core/document/graph/revision-graph.ts';
 import { addRevisionPath } from '../../../core/document/graph/revision-path.ts';
 import { looksLikeDerivedTombstone } from '../../../core/document/graph/tree-projection.ts';
@@ -297,7 +298,7 @@ function spendPass(
   head: DocumentHead | undefined,
   each: number = writeCostWeights.passedRevision,
 ): void {
-  batch.spend((head?.graph.nodes.length ?? 0) * each);
+  batch.spend(revisionCountOf(head?.graph) * each);
 }
 
 /** Edits in between may have changed the document and changed it back, unless the device dates the last one before the ancestor. */
@@ -410,7 +411,7 @@ export function purgeDocumentRevisions(
   for (const { revision } of batch.keepsFieldVersions ? [] : head.graph.nodes)
     if (findRevisionGraphNode(graph, revision) === undefined && batch.fieldVersionsOf(id, revision) !== undefined)
       batch.setFieldVersions(id, revision, undefined);
-  if (graph.nodes.length === 0) {
+  if (revisionCountOf(graph) === 0) {
     batch.setHead(id, undefined);
     batch.countRemoved(head);
   } else storeWinnerInDocumentHead(batch, head, graph, undefined);
@@ -436,7 +437,7 @@ export function compactDocument(
   for (const revision of old) batch.setBody(id, revision, undefined);
   deleteRemovedRevisionBodies(batch, head, head.graph, graph);
   if (graph !== head.graph) batch.keepSequence(id, { ...head, graph });
-  if (graph.nodes.length < head.graph.nodes.length) batch.recordUnlistedChange(id);
+  if (revisionCountOf(graph) < revisionCountOf(head.graph)) batch.recordUnlistedChange(id);
 }
 
 function baseOf(head: DocumentHead | undefined, edit: DocumentEdit): RevisionId | undefined | 'conflict' {
@@ -478,7 +479,7 @@ function joinIntoGraph(
   // The end of a branch that a merge here has ended already is no change.
   if (graph === before && settings.isEntry !== true) return undefined;
   if (graph !== grown) compare();
-  batch.spend((graph.nodes.length - before.nodes.length) * writeCostWeights.revision);
+  batch.spend((revisionCountOf(graph) - revisionCountOf(before)) * writeCostWeights.revision);
   const tooLong = checkRevisionGraphLimits(arrival, head, graph, settings);
   if (tooLong !== undefined) {
     compare();

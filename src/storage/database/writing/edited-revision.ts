@@ -26,6 +26,7 @@ import {
   countRevisionsAboveGeneration,
   findRevisionGraphNode,
   type RevisionGraph,
+  revisionsInGenerations,
 } from '../../../core/document/graph/revision-graph.ts';
 import { differsOnlyInFieldRuleFlag, revisionDigestUnderRules } from '../../../core/document/merge/field-rule-flags.ts';
 import { failure, TercetError } from '../../../core/errors/errors.ts';
@@ -99,9 +100,10 @@ function digestWithPatchTag(digest: DigestFunction, key: string): DigestFunction
 }
 
 /** Compares one character of most ids, and neither reads a body nor computes a digest. A key is as long as a digest. */
-export function findRevisionOfPatch({ nodes }: RevisionGraph, key: string): RevisionId | undefined {
+export function findRevisionOfPatch(graph: RevisionGraph, key: string): RevisionId | undefined {
   const [tag, first] = [key.slice(0, patchTagLength), key.charCodeAt(0)];
-  for (const { revision } of nodes) {
+  if (graph.chain?.mayHaveDigestPrefix(tag) === false) return undefined;
+  for (const { revision } of graph.nodes) {
     const at = revision.length - key.length;
     if (revision.charCodeAt(at) === first && revision.startsWith(tag, at)) return revision;
   }
@@ -246,17 +248,19 @@ export function wouldRecogniseRepetition(
 /** Whether the history of a revision above this generation breaks off before it. */
 export function hasGapAbove(graph: RevisionGraph, generation: number): boolean {
   const isMissing = (parent: RevisionId) => findRevisionGraphNode(graph, parent) === undefined;
-  return graph.nodes
-    .slice(0, countRevisionsAboveGeneration(graph.nodes, generation))
+  // A chain can break off only at its end.
+  const nodes = graph.chain?.slice(graph.chain.length - 1) ?? graph.nodes;
+  return nodes
+    .slice(0, countRevisionsAboveGeneration(nodes, generation))
     .some(({ parents }) => parents.length === 0 || parents.some(isMissing));
 }
 
 /** The setting `fields` may have come or gone since the first attempt of an edit. */
-function findWithOrWithoutRules({ nodes }: RevisionGraph, wanted: RevisionId): RevisionId | undefined {
+function findWithOrWithoutRules(graph: RevisionGraph, wanted: RevisionId): RevisionId | undefined {
   const generation = generationOf(wanted);
-  return nodes
-    .slice(countRevisionsAboveGeneration(nodes, generation), countRevisionsAboveGeneration(nodes, generation - 1))
-    .find(({ revision }) => differsOnlyInFieldRuleFlag(revision, wanted))?.revision;
+  return revisionsInGenerations(graph, { low: generation, high: generation }).find(({ revision }) =>
+    differsOnlyInFieldRuleFlag(revision, wanted),
+  )?.revision;
 }
 
 /** The tombstone that keeps the content of an overtaken revision; see late-revision.ts. */

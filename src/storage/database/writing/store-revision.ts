@@ -12,10 +12,12 @@ import {
 } from '../../../core/document/graph/old-branches.ts';
 import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
 import {
-  countRevisionsAboveGeneration,
   findRevisionGraphNode,
   isLeafRevision,
   type RevisionGraph,
+  revisionCountOf,
+  revisionNodesOf,
+  revisionsInGenerations,
   winningLeafOf,
 } from '../../../core/document/graph/revision-graph.ts';
 import { assert } from '../../../core/errors/errors.ts';
@@ -43,7 +45,7 @@ export function storeNewRevision(
   const added = stamp === made.record.stamp ? made : { ...made, record: { ...made.record, stamp } };
   // A path can be longer than the limit only when the graph has more nodes than the limit.
   const graph =
-    grown.nodes.length > settings.revisionsLimit ? stemRevisionGraph(grown, settings.revisionsLimit) : grown;
+    revisionCountOf(grown) > settings.revisionsLimit ? stemRevisionGraph(grown, settings.revisionsLimit) : grown;
   if (added.fieldVersions !== undefined) batch.setFieldVersions(id, added.revision, added.fieldVersions);
   if (head === undefined) {
     const winner = winningLeafOf(graph);
@@ -75,7 +77,7 @@ function roundOf(winner: RevisionId): number {
 function forgetOldBranches(batch: WriteBatch, head: DocumentHead, revisionsLimit: number): void {
   const { id } = head;
   const horizon = branchCutoffForRevisionLimit(head.graph, revisionsLimit);
-  const old = head.graph.nodes.slice(countRevisionsAboveGeneration(head.graph.nodes, horizon));
+  const old = revisionsInGenerations(head.graph, { low: 1, high: horizon });
   if (old.length === 0) return;
   const graph = forgetOldMergedBranches(head.graph, horizon);
   for (const { revision, stored } of old) {
@@ -96,15 +98,17 @@ export function deleteRemovedRevisionBodies(
 ): void {
   // The remaining nodes keep their order, so one pass over both graphs finds the others.
   // Stemming mostly leaves the last of them in its place, and the pass then begins behind it.
-  let kept = now.nodes.at(-1) === before.nodes[now.nodes.length - 1] ? now.nodes.length : 0;
-  for (const { stored, revision } of before.nodes.slice(kept)) {
-    if (now.nodes[kept]?.revision === revision) kept += 1;
+  const [all, remaining] = [revisionNodesOf(before), revisionNodesOf(now)];
+  const last = remaining.length - 1;
+  let kept = last >= 0 && remaining.at(last)?.revision === all.at(last)?.revision ? remaining.length : 0;
+  for (const { stored, revision } of all.slice(kept)) {
+    if (remaining.at(kept)?.revision === revision) kept += 1;
     else {
       if (stored && revision !== head.winner) batch.setBody(head.id, revision, undefined);
       if (batch.keepsFieldVersions) batch.setFieldVersions(head.id, revision, undefined);
     }
   }
-  assert(kept === now.nodes.length, 'the graph has only lost nodes');
+  assert(kept === remaining.length, 'the graph has only lost nodes');
 }
 
 /** Moves bodies so that the winner's is in the head, and every other stored one in its own record. */

@@ -9,7 +9,12 @@
  */
 
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
-import { findRevisionGraphNode, isInConflict, isLeafRevision } from '../../../core/document/graph/revision-graph.ts';
+import {
+  findRevisionGraphNode,
+  isInConflict,
+  isLeafRevision,
+  revisionCountOf,
+} from '../../../core/document/graph/revision-graph.ts';
 import { mayExceedLeafCount, revisionTreeLeavesOf } from '../../../core/document/graph/tree-projection.ts';
 import {
   earliestHlcTime,
@@ -232,7 +237,7 @@ export class WriteBatch {
     if (!this.#committed.has(id)) {
       const head = readDocumentHead(this.#context, id);
       this.#committed.set(id, head);
-      const graphCost = (head?.graph.nodes.length ?? 0) * writeCostWeights.revision;
+      const graphCost = revisionCountOf(head?.graph) * writeCostWeights.revision;
       this.#cost += graphCost + writeCostOfDocument(head) + Math.floor(id.length * writeCostWeights.idCharacter);
       this.#largestReadCost = Math.max(this.#largestReadCost, graphCost);
     }
@@ -428,7 +433,7 @@ export class WriteBatch {
       this.#heads.set(id, { id, sequence, graph, winner, deleted, attachments, body, stamp });
     }
     this.#bytes += 128 + (head?.body.length ?? 0);
-    this.#cost += (head?.graph.nodes.length ?? 0) * writeCostWeights.passedRevision;
+    this.#cost += revisionCountOf(head?.graph) * writeCostWeights.passedRevision;
   }
 
   /** Each removal counts, also of a document that came in this batch. So replicas that apply one log in different batches count alike. */
@@ -689,7 +694,7 @@ export class WriteBatch {
   #changeOf({ deleted, graph, id, sequence, winner }: DocumentHead): StoreOperation {
     const { keys, digest } = this.#context;
     const isWide = mayExceedLeafCount(graph, changeRecordLeavesMax);
-    const isSimple = isWide || graph.nodes.length === 1;
+    const isSimple = isWide || revisionCountOf(graph) === 1;
     const leaves = isSimple ? [winner] : revisionTreeLeavesOf(graph, digest).map((leaf) => leaf.revision);
     const value = encodeChangesFeedRecord(id, deleted, isWide ? { winner } : leaves);
     return { kind: 'put', key: keys.ofNumber(databaseKeyKinds.sequence, sequence), value };
