@@ -12,6 +12,7 @@
 
 import { type FeedChapter, feedChapterAt, isPositionInFeedChapters } from '../../../core/replication/feed-chapters.ts';
 import { databaseKeyKinds, sequenceOrBucketOfStoreKey } from '../../store/keys.ts';
+import type { StoreEntry } from '../../store/store.ts';
 import type { DocumentRevision } from '../model.ts';
 import type { LiveDocumentList } from '../reading/live-list.ts';
 import {
@@ -22,6 +23,8 @@ import {
 } from '../reading/reads.ts';
 import { type ChangesFeedRecord, decodeChangesFeedRecord } from '../storage/records.ts';
 import { purgedDocumentIdsSince, readPurgedDocumentsRecord } from './removed-documents.ts';
+
+const pointReadsMax = 64;
 
 export interface IndexerFeedPosition {
   readonly place: number;
@@ -85,6 +88,7 @@ export function openIndexerChangesFeed(
   // An empty index has no rows that a deletion could remove.
   const omitsThrough = seen === undefined || isAnew ? place : 0;
   const entries =
+    readFewChanges(context, from) ??
     liveList.scanChanges({ after: from, omitsThrough }) ??
     store.scan({ from: keys.ofNumber(databaseKeyKinds.sequence, from + 1), to });
   if (from > 0 && readPurgedDocumentsRecord(context).forgottenPlace > from) {
@@ -105,6 +109,22 @@ export function openIndexerChangesFeed(
     }
   }
   return { isAnew, from, end: through(place), changes: changes() };
+}
+
+/** A scan makes several trips to LevelDB's threads, which a query after a write would wait for. Undefined: the changes need a scan. */
+function readFewChanges({ keys, place, store }: IndexerChangesFeedContext, after: number) {
+  if (place - after > pointReadsMax) return undefined;
+  const entries: StoreEntry[] = [];
+  for (let at = after + 1; at <= place; at++) {
+    const key = keys.ofNumber(databaseKeyKinds.sequence, at);
+    const value = store.get(key);
+    // The document has changed again, and may be behind the last counted place.
+    if (value === undefined) return undefined;
+    entries.push({ key, value });
+  }
+  return (async function* () {
+    yield entries;
+  })();
 }
 
 /** The document as it was when its entry was read. */
