@@ -1,7 +1,7 @@
 /** PostgreSQL refuses to run as root, so root runs it as the user `postgres` of Debian's package. */
 
 import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, realpathSync } from 'node:fs';
 import { chmod, chown, mkdir } from 'node:fs/promises';
 import { delimiter, dirname, join } from 'node:path';
 import { freePort } from '../processes.ts';
@@ -14,7 +14,11 @@ const debianPrograms = '/usr/lib/postgresql/15/bin';
 type Owner = { readonly uid: number; readonly gid: number } | undefined;
 
 export function postgresCluster(client = 'on raw sockets'): ClusterSystem {
-  const home = process.env.PATH?.split(delimiter).find((path) => existsSync(join(path, 'postgres'))) ?? debianPrograms;
+  const found = process.env.PATH?.split(delimiter)
+    .map((path) => join(path, 'postgres'))
+    .find(existsSync);
+  // The path may have links to only some of its programs.
+  const home = found === undefined ? debianPrograms : dirname(realpathSync(found));
   const version = versionOf(join(home, 'postgres'), ['--version']);
   const owner = ownerOf();
   return {
@@ -70,8 +74,8 @@ async function openTo(owner: Owner, directory: string): Promise<void> {
 }
 
 function run(command: string, parameters: readonly string[], owner: Owner): void {
-  const { status, stderr } = spawnSync(command, parameters, { encoding: 'utf8', cwd: '/', ...owner });
-  if (status !== 0) throw new Error(`${command} failed: ${stderr}`);
+  const { error, status, stderr } = spawnSync(command, parameters, { encoding: 'utf8', cwd: '/', ...owner });
+  if (status !== 0) throw new Error(`${command} failed: ${error?.message ?? stderr}`);
 }
 
 /** Answers connections; the table comes later, so its statements are not prepared yet. */
