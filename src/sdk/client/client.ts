@@ -7,7 +7,6 @@
 import { hasHttpStatus, RequestError, rethrowAfterWrite } from './client-errors.ts';
 import { DatabaseClient, type DatabaseClientDependencies } from './database-client.ts';
 import { DocumentWriteQueue } from './documents/document-write-queue.ts';
-import { PatchLimiter } from './documents/patch-limiter.ts';
 import { PreviousWrites } from './documents/previous-writes.ts';
 import { checkCallOptions, extractUrlCredentials, refuseMisplacedOptions } from './input/options.ts';
 import { DatabaseChangeWatcher } from './live/database-change-watcher.ts';
@@ -35,6 +34,8 @@ export type { TokenSource } from './requests/tokens.ts';
 export type * from './types/client-types.ts';
 export type * from './types/sharing-types.ts';
 export type * from './types/switch-types.ts';
+
+import { PatchSender } from './documents/patch-sender.ts';
 
 export { DatabaseClient };
 
@@ -102,15 +103,15 @@ export class TercetClient {
     this.key = key;
     this.#calls = calls;
     executorOfClient.set(this, calls);
+    const previousWrites = new PreviousWrites(calls.session);
     this.#components = {
       key,
       calls,
       watcher: new DatabaseChangeWatcher(calls, tabs),
       writeQueue: new DocumentWriteQueue(),
-      previousWrites: new PreviousWrites(calls.session),
+      previousWrites,
       sideReads: new Map(),
-      patched: new Map(),
-      patchLimiter: new PatchLimiter(),
+      patches: new PatchSender(previousWrites),
       batcher: new ClientCallBatcher(calls),
     };
   }

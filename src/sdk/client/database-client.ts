@@ -5,9 +5,7 @@ import { canonicalStoredJson } from '../../core/document/json/canonical-json.ts'
 import { isJsonObject } from '../../core/document/json/json-values.ts';
 import {
   ConflictError,
-  hasHttpStatus,
   invalidCallError,
-  RequestError,
   rethrowAfterWrite,
   toFailedBulkWriteOutcome,
   undefinedIfNotFound,
@@ -20,7 +18,7 @@ import {
   listRemoteDocuments,
 } from './documents/document-lists.ts';
 import { backOffAfterConflict, type DocumentWriteQueue } from './documents/document-write-queue.ts';
-import type { PatchLimiter } from './documents/patch-limiter.ts';
+import type { PatchSender } from './documents/patch-sender.ts';
 import type { PreviousWrites } from './documents/previous-writes.ts';
 import { SideReads } from './documents/removal.ts';
 import { runClientTransaction } from './documents/transaction.ts';
@@ -89,9 +87,7 @@ export interface DatabaseClientDependencies {
   readonly writeQueue: DocumentWriteQueue;
   readonly batcher: ClientCallBatcher;
   readonly previousWrites: PreviousWrites;
-  /** The last patch of each document. A node needs the history only from there on to judge the retry of the next one. */
-  readonly patched: Map<string, Rev>;
-  readonly patchLimiter: PatchLimiter;
+  readonly patches: PatchSender;
   /** By the name of the database. */
   readonly sideReads: Map<string, SideReads>;
 }
@@ -101,8 +97,6 @@ type Named = { readonly _id?: Id; readonly _rev?: unknown };
 /** CouchDB's parameters, which go to the node as they are. The types leave them out, because they change the form of the answer. */
 const couchReadOptions =
   'attachments att_encoding_info atts_since deleted_conflicts latest local_seq meta open_revs revs revs_info';
-
-const patchedDocumentsMax = 1_000;
 
 /** The calls of one database, made by `connect(…).database(name)`. A call refuses an option that the database's strategy does not have. */
 export class DatabaseClient<Body extends object> {
@@ -292,33 +286,19 @@ export class DatabaseClient<Body extends object> {
     checkCallOptions(options, writeCallOptionNames);
     checkDocumentIsJson(patch);
     if (!isJsonObject(patch)) throw invalidCallError('A patch is an object with `set`, `unset` or `increment`.');
-    const { calls, database, patched, patchLimiter, previousWrites } = this.#target;
-    const [name, path] = [`${database} ${id}`, `/${documentUrlPath(id)}`];
+    const { calls, database, patches } = this.#target;
+    const path = `/${documentUrlPath(id)}`;
     // The program may change its object while the patch waits.
     const text = calls.stringify(patch);
-    const changes = calls.parse<object>(text);
     const left = calls.startDeadline(options, text.length / uploadBytesPerMs);
     if (this.#schema) await validatePatchBySchema(this.#schema, calls.parse(text));
-    const hasKey = options.idempotencyKey !== undefined;
-    const send = (idempotencyKey = options.idempotencyKey) => {
-      const body = { ...changes, remember_key: hasKey, after: patched.get(name) };
-      return this.#write(
+    const call = { database, id, changes: calls.parse<object>(text), key: options.idempotencyKey };
+    return patches.send(call, left(), (body, idempotencyKey) =>
+      this.#write(
         { method: 'PATCH', path, body },
         { ...options, ...left(), ...(idempotencyKey !== undefined && { idempotencyKey }) },
-      );
-    };
-    const writing = patchLimiter.run(database, left(), () =>
-      hasKey ? send() : previousWrites.write(database, id, send),
+      ),
     );
-    const written = await writing.catch((error) => {
-      if (!hasHttpStatus(error, 405)) throw error;
-      const reason =
-        '"patch" needs nodes newer than Tercet 0.5.0, and proxies that pass PATCH. Use "update" until then.';
-      throw new RequestError(405, error.error, reason, error.writeOutcome);
-    });
-    patched.delete(name);
-    if (patched.set(name, written.rev).size > patchedDocumentsMax) patched.delete(patched.keys().next().value!);
-    return written;
   }
 
   /**
