@@ -10,6 +10,7 @@
 import { generationOf, type RevisionId } from './revision.ts';
 import {
   buildRevisionGraph,
+  countMergedParents,
   indexOfRevision,
   isLeafRevision,
   type RevisionGraph,
@@ -24,6 +25,8 @@ export function stemRevisionGraph(graph: RevisionGraph, limit: number): Revision
   // Each step back lowers the generation, so a graph with few generations has no revision that is far away.
   const oldest = graph.nodes.at(-1)!;
   if (generationOf(newest.revision) - generationOf(oldest.revision) < limit) return graph;
+  if (graph.leaves.length === 1 && countMergedParents(graph) === 0)
+    return { nodes: graph.nodes.slice(0, limit), leaves: graph.leaves };
   // The distance to the nearest leaf, counted from 0. Children come before their parents, so one pass is enough.
   const { nodes } = graph;
   const distances = new Uint32Array(nodes.length);

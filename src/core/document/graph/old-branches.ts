@@ -15,8 +15,7 @@
  */
 
 import { generationOf } from './revision.ts';
-import type { RevisionGraph, RevisionGraphNode } from './revision-graph.ts';
-import { revisionNodesOf } from './revision-graph.ts';
+import { type RevisionGraph, type RevisionGraphNode, revisionNodesOf } from './revision-graph.ts';
 import { looksLikeDerivedTombstone } from './tree-projection.ts';
 
 /** Branches of so many generations are remembered even where thousands have written at once. */

@@ -54,8 +54,8 @@ export interface RevisionChain extends RevisionNodeList {
   digests(from: number, to: number): string[];
   /** False only when no digest begins with these hex digits. */
   mayHaveDigestPrefix(hex: string): boolean;
-  /** Undefined unless the node continues the chain. */
-  withChild(node: RevisionGraphNode): RevisionGraph | undefined;
+  /** Undefined unless these nodes, newest first, continue the chain. */
+  extend(nodes: readonly RevisionGraphNode[]): RevisionGraph | undefined;
   /** Keeps so many of the newest nodes. */
   stem(length: number): RevisionGraph;
 }
@@ -142,7 +142,7 @@ export function isLeafRevision(graph: RevisionGraph, revision: RevisionId): bool
 /** Adds one revision. It keeps the names of parents that the graph does not know; see invariant 3. */
 export function addRevision(graph: RevisionGraph, added: RevisionGraphNode): AddRevisionResult {
   const node = normalizedNode(graph, added);
-  const longer = graph.chain?.withChild(node);
+  const longer = graph.chain?.extend([node]);
   if (longer !== undefined) return { graph: longer, outcome: 'new_leaf' };
   const { nodes, leaves } = graph;
   if (nodes.length === 0) return { graph: { nodes: [node], leaves: [node] }, outcome: 'new_leaf' };

@@ -114,6 +114,11 @@ export function addRevisionPath(
     const { deleted, stored } = head;
     return addRevision(graph, { revision, parents, deleted, stored });
   }
+  if (unknownPrefix.restIsKnown && graph.chain !== undefined) {
+    const throughKnown = { start: path.start, ids: path.ids.slice(0, unknownPrefix.count + 1) };
+    const longer = graph.chain.extend(revisionPathToNodes(throughKnown, head).slice(0, -1));
+    if (longer !== undefined) return { graph: longer, outcome: 'new_leaf' };
+  }
   const nodes = revisionPathToNodes(path, head);
   const isShort = unknownPrefix.count <= Math.min(Math.max(graph.nodes.length / 16, branchLengthMin), branchLengthMax);
   const isBranch = (unknownPrefix.restIsKnown || unknownPrefix.count === nodes.length) && isShort;

@@ -99,6 +99,7 @@ async function writeResults(
   // Where the keys decide, the skipped documents are not read.
   const covering = skip > 0 ? await coveringFieldsOf(request, plan) : undefined;
   for await (const candidates of scanQueryCandidates(execution, plan)) {
+    // A scan may give many empty lists.
     await caller.yieldWhileConnected();
     caller.mustHaveClient();
     for (const candidate of candidates) {
@@ -114,7 +115,12 @@ async function writeResults(
       const document = reading instanceof Promise ? await reading : reading;
       if (document === undefined) continue;
       const rendered = renderDocumentForReader(caller, database, document);
-      if (!(selector.matchesIfCheap(rendered) ?? (await selector.matches(rendered))) || skip-- > 0) continue;
+      const isMatch = selector.matchesIfCheap(rendered) ?? (await selector.matches(rendered));
+      if (!isMatch) continue;
+      if (skip > 0) {
+        skip -= 1;
+        continue;
+      }
       sink.text(results === 0 ? '\n' : ',\n');
       if (paths === undefined) sink.bytes(rendered);
       else sink.text(await selector.project(rendered, paths));

@@ -6,7 +6,7 @@
  *
  * A document that changes while the feed is read is shown as it was. Otherwise a query would miss a document that existed all the time.
  *
- * 1. The feed has everything that was committed before the call.
+ * 1. The feed has every commit that the database has counted before the call, and so every acknowledged write.
  * 2. The feed names only places that the database has counted, so the next feed can continue from there.
  */
 

@@ -44,10 +44,10 @@ export class LargeRevisionGraphCache {
   #allBytes = 0;
 
   encode(winner: RevisionId, graph: RevisionGraph): Uint8Array {
-    if (revisionCountOf(graph) < largeGraphNodesMin) return encodeBeside(graph, undefined);
+    if (revisionCountOf(graph) < largeGraphNodesMin) return encodeReusingBytes(graph);
     const previous = this.#newestKnownIn(graph);
     const before = previous && this.#known.get(previous);
-    const bytes = encodeBeside(graph, before);
+    const bytes = encodeReusingBytes(graph, before);
     if (before?.previous !== undefined) this.#forget(before.previous);
     this.#remember(winner, { graph: PackedRevisionChain.read(bytes, graph) ?? graph, bytes, previous });
     return bytes;
@@ -86,7 +86,7 @@ export class LargeRevisionGraphCache {
   }
 }
 
-function encodeBeside(graph: RevisionGraph, before: EncodedRevisionGraph | undefined): Uint8Array {
+function encodeReusingBytes(graph: RevisionGraph, before?: EncodedRevisionGraph): Uint8Array {
   if (graph instanceof PackedRevisionChain) return graph.encode();
   return before ? encodeRevisionGraphIncrementally(graph, before) : encodeRevisionGraph(graph);
 }

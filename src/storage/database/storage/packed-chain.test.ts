@@ -58,7 +58,7 @@ const changes = {
       parents: [graph.leaves[0]!.revision, idOf(generationAt(graph, back + 2), variant)],
     }).graph,
   join: (graph, { back, flag, size, variant }) => {
-    const path = pathOf(generationAt(graph, flag ? -1 : back), size, (at) => (at === back ? variant : 0));
+    const path = pathOf(generationAt(graph, flag ? -1 - (size % 3) : back), size, (at) => (at === back ? variant : 0));
     return addRevisionPath(graph, path, live, sha256Digest128).graph;
   },
   stem: (graph, { size }) => stemRevisionGraph(graph, size),

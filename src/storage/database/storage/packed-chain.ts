@@ -150,12 +150,19 @@ export class PackedRevisionChain implements RevisionGraph, RevisionChain {
     return isAdded || this.#parts.rows.includes(hex, 0, 'hex');
   }
 
-  withChild(node: RevisionGraphNode): RevisionGraph | undefined {
-    const { parents, revision } = node;
-    const isChild = parents.length === 1 && parents[0] === this.leaves[0]!.revision;
-    if (!isChild || generationOf(revision) !== this.#generation + 1) return undefined;
+  extend(added: readonly RevisionGraphNode[]): RevisionGraph | undefined {
+    const continues = added.every(({ parents, revision }, at) => {
+      const parent = (added[at + 1] ?? this.leaves[0]!).revision;
+      return parents.length === 1 && parents[0] === parent && generationOf(revision) === generationOf(parent) + 1;
+    });
+    if (!continues) return undefined;
     const { length, rows, stemmed } = this.#parts;
-    return new PackedRevisionChain({ length: length + 1, decoded: this.#decoded.toSpliced(0, 0, node), rows, stemmed });
+    return new PackedRevisionChain({
+      length: length + added.length,
+      decoded: added.concat(this.#decoded),
+      rows,
+      stemmed,
+    });
   }
 
   stem(length: number): RevisionGraph {
