@@ -85,14 +85,14 @@ async function outgrow(name: string, id: string): Promise<string> {
   return revision;
 }
 
-async function runCommand(command: typeof runBackupCommand, name: string): Promise<void> {
+async function runCommand(command: typeof runBackupCommand, name: string, ...flags: string[]): Promise<void> {
   const printing = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   vi.stubEnv('TERCET_ADMIN', 'root:secret');
   onTestFinished(() => {
     printing.mockRestore();
     vi.unstubAllEnvs();
   });
-  const code = await command([join(directory, name), '--url', cluster.urls[0]!, '--database', name]);
+  const code = await command([join(directory, name), '--url', cluster.urls[0]!, '--database', name, ...flags]);
   expect(code, printing.mock.calls.join()).toBe(0);
 }
 
@@ -146,6 +146,18 @@ describe.each(replicationStrategyNames)('in a %s database', (strategy) => {
     await runCommand(runRestoreCommand, name);
     expect(await push(0)).toEqual(copies);
     await expectIds(name, written);
+  });
+
+  it('a restore leaves a document deleted whose history has outgrown the backup, unless it revives', async () => {
+    const name = await create(strategy);
+    await ok(`PUT /${name}/busy`, { n: 1 });
+    await expectIds(name, ['busy']);
+    await runCommand(runBackupCommand, name);
+    await ok(`DELETE /${name}/busy?rev=${await outgrow(name, 'busy')}`);
+    await runCommand(runRestoreCommand, name);
+    expect((await ask(lone.node, `GET /${name}/busy`)).json.reason).toBe('deleted');
+    await runCommand(runRestoreCommand, name, '--revive');
+    expect(await ok(`GET /${name}/busy?open_revs=all`)).toMatchObject([{ ok: { n: 1 } }]);
   });
 
   it('a restore of an older backup brings a purged document back', async () => {

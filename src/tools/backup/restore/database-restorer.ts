@@ -168,8 +168,7 @@ export class DatabaseRestorer {
 
   async #restore(batch: readonly PendingDocument[]): Promise<void> {
     const before = this.#isNew ? undefined : await this.#predictOutcomes(batch);
-    const isMissing = (at: number) => before === undefined || ['restored', 'conflict'].includes(before[at]!.outcome);
-    const refusals = await this.#writeSound(batch, 'revisions', isMissing);
+    const refusals = await this.#writeSound(batch, 'revisions', before);
     // A rule for conflicts may have resolved a conflict as soon as the revision was joined.
     const isContested = this.#options.revives && before?.some(({ outcome }) => outcome === 'conflict') === true;
     // After a switch of strategy, a forgotten deletion shows only when an old revision arrives.
@@ -195,7 +194,7 @@ export class DatabaseRestorer {
           origin: undefined,
         });
     }
-    for (const [at, refusal] of (await this.#writeSound(edits, 'edits', () => true)).entries())
+    for (const [at, refusal] of (await this.#writeSound(edits, 'edits')).entries())
       this.#tally.addExample(edits[at]!.id, this.#countOutcome(edits[at]!.id, edits[at]!.outcome, refusal));
   }
 
@@ -231,16 +230,18 @@ export class DatabaseRestorer {
     return outcome;
   }
 
-  /** Leaves damaged leaves out, and refuses those that the database needs. */
+  /** Leaves damaged and withheld leaves out, and refuses the damaged ones that the database needs. */
   async #writeSound(
     documents: readonly PendingDocument[],
     kind: 'revisions' | 'edits',
-    isNeeded: (at: number) => boolean,
+    predictions?: readonly PredictedRestoreOutcome[],
   ): Promise<readonly RestoreRefusalReason[]> {
-    const sound = documents.filter(({ damage }) => damage === undefined);
+    const isNeeded = (at: number) => !predictions || ['restored', 'conflict'].includes(predictions[at]!.outcome);
+    const sound = documents.filter(({ damage }, at) => damage === undefined && !predictions?.[at]?.isWithheld);
     const refusals = await this.#write(sound, kind);
     let next = 0;
     return documents.map(({ damage }, at) => {
+      if (predictions?.[at]?.isWithheld) return undefined;
       if (damage === undefined) return refusals[next++];
       return isNeeded(at) ? this.#options.guard.refuseDocument(damage) : undefined;
     });

@@ -8,9 +8,12 @@
  *     2-b                         2-b                 unchanged
  *     3-c after 2-b               2-b                 newer       the newer one stays
  *     3-x deleted, after 2-b      2-b                 deleted     it stays deleted, unless asked otherwise
+ *     1502-x deleted, after 503   2-b                 deleted     2-b is withheld, because it would be a live branch
  *     1-z, written anew           2-b after 1-a       conflict    both are kept, and one of them is shown
  */
 
+import type { RevisionPath } from '../../../core/document/document.ts';
+import { generationOf, type RevisionId, revisionDigestOf } from '../../../core/document/graph/revision.ts';
 import { requestJsonWithRetry } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import type { BackupDamage } from '../format/damage-finder.ts';
@@ -64,6 +67,8 @@ export interface PredictedRestoreOutcome {
   readonly outcome: DocumentRestoreOutcome;
   /** The revision that the database shows; undefined when there is none. */
   readonly present: string | undefined;
+  /** The restore must not join the revision, because that would undo a deletion. */
+  readonly isWithheld?: boolean;
 }
 
 /** The result has the order of `documents`. */
@@ -80,11 +85,38 @@ export async function predictRestoreOutcomes(
   // An id such as `constructor` would find a property of every object.
   const missingById = new Map(Object.entries(difference));
   const winners = await fetchWinnersOfDocuments(node, path, [...revisionsById.keys()]);
-  return documents.map((document) => {
+  const predictions: PredictedRestoreOutcome[] = [];
+  for (const document of documents) {
     const winner = winners.get(document.id);
     const isMissing = missingById.get(document.id)?.missing.includes(document.revision) === true;
-    return { outcome: outcomeOf(document, winner, isMissing), present: winner?.revision };
-  });
+    const isDeletedSince = winner?.deleted === true && !revisionsById.get(document.id)!.includes(winner.revision);
+    const isWithheld = isMissing && isDeletedSince && (await mayBeStemmedAncestor(node, path, document, winner));
+    predictions.push({
+      outcome: outcomeOf(document, winner, isMissing && !isWithheld),
+      present: winner?.revision,
+      isWithheld,
+    });
+  }
+  return predictions;
+}
+
+/** Whether the kept history of the winner is too short to tell that the backup's revision is on another branch. */
+async function mayBeStemmedAncestor(
+  node: RunningNodeClient,
+  path: string,
+  leaf: BackupLeafRevision,
+  winner: Winner,
+): Promise<boolean> {
+  const revision = leaf.revision as RevisionId;
+  const distance = generationOf(winner.revision as RevisionId) - generationOf(revision);
+  if (distance <= 0) return false;
+  type Answer = {
+    readonly results: readonly { readonly docs: readonly { readonly ok?: { readonly _revisions: RevisionPath } }[] }[];
+  };
+  const docs = [{ id: leaf.id, rev: winner.revision }];
+  const { results } = await requestJsonWithRetry<Answer>(node, 'POST', `${path}/_bulk_get?revs=true`, { docs });
+  const ancestor = results[0]?.docs[0]?.ok?._revisions.ids[distance];
+  return ancestor === undefined || ancestor === revisionDigestOf(revision);
 }
 
 function outcomeOf(

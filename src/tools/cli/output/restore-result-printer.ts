@@ -19,7 +19,7 @@ const outcomeTexts: Readonly<Record<DocumentRestoreOutcome, string>> = {
   newer: 'newer there, and left so',
   deleted: 'deleted since, and left so (--revive brings them back)',
   purged: 'purged since, and left so (--revive brings them back)',
-  conflict: 'written anew since: both versions are kept, as conflicts',
+  conflict: 'written anew since, or more often than _revs_limit: both versions are kept, as conflicts',
   refused: 'refused',
 };
 
