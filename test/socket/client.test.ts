@@ -181,10 +181,10 @@ test('a short write does not overtake a long one of the same document', async ()
   expect(await notes.get('order')).toMatchObject({ n: 1 });
 });
 
-test('leaves a silent leader for the first address before its socket counts as dead', async () => {
+test.each([0, 1])('leaves a silent leader at address %i before its socket counts as dead', async (place) => {
   const leader = Number(String((await asRoot(cluster.urls[1]!, 'GET /_cluster')).leader).slice(1)) - 1;
   const relay = await openRelay(cluster.urls[leader]!);
-  const notes = notesAt([cluster.urls[(leader + 1) % 3]!, relay.url], { deadlineMs: 3_600_000 });
+  const notes = notesAt([cluster.urls[(leader + 1) % 3]!].toSpliced(place, 0, relay.url), { deadlineMs: 3_600_000 });
   await untilOnSocket(notes, leader);
   const { far, near } = relay.sockets[0]!;
   far.unpipe();

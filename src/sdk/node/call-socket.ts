@@ -4,7 +4,7 @@
  * 1. A call counts as declined only if it has not left, or if the node says that it has not begun it. Any other end of the connection is
  *    a failure whose outcome is unknown.
  * 2. A socket on which the node answers neither a call nor a ping for half a second gets no further calls. Open calls wait as long as
- *    requests would, because the node may only be paused. Only a call that has passed by the client's first address gives up at
+ *    requests would, because the node may only be paused. Only a call to a leader, of a client with further addresses, gives up at
  *    once: the cluster replaces a frozen leader in about that time.
  * 3. Neither the socket nor its timer keeps the process alive. The deadline of an open call does that.
  * 4. A socket closes after its node was unavailable, once its calls have ended. A balancer can then choose another node.
@@ -28,11 +28,11 @@ export interface SocketRequest {
   readonly url: string;
   readonly headers: Readonly<Record<string, string | undefined>>;
   readonly body: string;
-  /** The client's first address is another one. */
-  readonly isRedirected: boolean;
+  /** See invariant 2. */
+  readonly mayLeaveSilentNode: boolean;
 }
 
-interface OpenCall extends Pick<SocketRequest, 'isRedirected'> {
+interface OpenCall extends Pick<SocketRequest, 'mayLeaveSilentNode'> {
   readonly attempt: FailoverAttempt;
   resolve(response: NodeResponse | 'declined'): void;
   reject(error: Error): void;
@@ -95,7 +95,7 @@ export class CallSocket {
 
   /** Undefined: the call is too long, or too many are open. */
   send(
-    { body, headers, isRedirected, method, url }: SocketRequest,
+    { body, headers, mayLeaveSilentNode, method, url }: SocketRequest,
     attempt: FailoverAttempt,
   ): Promise<NodeResponse | 'declined'> | undefined {
     if (this.#calls.size >= callsMax || body.length > messageBytesMax) return undefined;
@@ -105,7 +105,7 @@ export class CallSocket {
     attempt.onAbort = () => {
       if (this.#calls.has(id)) this.#queue(`[${id}]${separator}`);
     };
-    return new Promise((resolve, reject) => this.#calls.set(id, { attempt, isRedirected, resolve, reject }));
+    return new Promise((resolve, reject) => this.#calls.set(id, { attempt, mayLeaveSilentNode, resolve, reject }));
   }
 
   #queue(record: string): boolean {
@@ -162,7 +162,7 @@ export class CallSocket {
     const silence = new Error('the node is silent');
     const isAwaited = [...this.#calls.values()].some(({ attempt }) => !attempt.isAborted);
     if (this.#silentTicks >= silentTicksUntil[isAwaited ? 'dead' : 'unused'] + this.#handshakeTicks) this.#end(silence);
-    for (const call of this.#calls.values()) if (call.isRedirected) call.reject(asFailedFetch(silence));
+    for (const call of this.#calls.values()) if (call.mayLeaveSilentNode) call.reject(asFailedFetch(silence));
   }
 
   #end(cause: Error | 'drained'): void {

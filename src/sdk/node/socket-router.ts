@@ -68,11 +68,12 @@ export class SocketRouter implements CallTransport {
     const operation = operationOf(request);
     if (route && operation && typeof body === 'string' && !attempt.isAborted && !body.includes('"_attachments"')) {
       const { authorization, 'idempotency-key': key, 'tercet-after': after } = headers;
+      const isLeader = Boolean(route.leader) && this.#pool.nodeAt(address.baseUrl) === route.leader;
       const call = {
         method,
         url,
         body,
-        isRedirected: address !== addresses[0],
+        mayLeaveSilentNode: address !== addresses[0] || (isLeader && addresses.length > 1),
         headers: { authorization, 'idempotency-key': key, 'tercet-after': after },
       };
       const response = await this.#socketFor(address, route, operation)?.send(call, attempt);
