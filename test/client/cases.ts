@@ -64,7 +64,7 @@ export const cases: Readonly<Record<string, (scene: Scene) => Promise<unknown>>>
 
   async 'sends no id and no name that leads elsewhere'(scene) {
     const { items } = await scene.database();
-    for (const id of ['', '.', '..', '_security', '_all_docs', '_design/', '_design/..', '_local/.']) {
+    for (const id of ['', '.', '..', '_security', '_all_docs', '_design/', '_design/..', '_local/.', '\ud800']) {
       await fails(items.get(id), RequestError, { error: 'illegal_docid' });
       await fails(items.put({ _id: id, n: 1 }), RequestError, { error: 'illegal_docid' });
       await fails(items.remove({ _id: id, _rev: '1-a' }), RequestError, { error: 'illegal_docid' });

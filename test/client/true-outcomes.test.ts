@@ -173,3 +173,9 @@ describe('a call that fails after a step that may have written', () => {
     expect(answers).toEqual([]);
   });
 });
+
+it('ends a transaction at once when the history is too short to judge its retry', async () => {
+  const { clientWith } = await interrupted(cluster.nodes[0]!, { strategy: 'single-leader' }, true);
+  const transaction = clientWith(['stemming']).transact(async (tx) => tx.put({ ...(await tx.get('a'))!, n: 1 }));
+  await expect(transaction).rejects.toMatchObject({ subcode: 'history_too_short', writeOutcome: 'unknown' });
+});

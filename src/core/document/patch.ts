@@ -38,7 +38,8 @@ export function parsePatch(given: unknown, otherFields: readonly string[] = []):
   const patch: ParsedPatch = new Map();
   for (const [path, value] of Object.entries(set)) addChange(patch, path, { kind: 'set', value });
   for (const [path, by] of Object.entries(increment)) {
-    if (!isJsonNumber(by)) throw malformedError();
+    if (!isJsonNumber(by))
+      throw failure('bad_request', `The increment of "${path.slice(0, pathLengthMax)}" is not a number.`);
     addChange(patch, path, { kind: 'increment', by });
   }
   for (const path of unset) addChange(patch, path, { kind: 'unset' });

@@ -113,6 +113,7 @@ export type ErrorSubcode =
   | 'session_unreadable'
   | 'session_not_reached'
   | 'learner_lags'
+  | 'history_too_short'
   | 'switched'
   | 'proxy';
 

@@ -53,6 +53,7 @@ export function decideRetry(failure: unknown, retryState: RetryState): 'next_nod
   const { hasBegun, knowsKeys, leftMs, mayHaveArrived, pauseMs, retryAfterMs, rounds, write } = retryState;
   const mayPause = leftMs !== undefined;
   if (mayHaveArrived && write !== 'idempotent' && !(write === 'keyed' && knowsKeys)) return 'give_up';
+  if (failure instanceof RequestError && failure.subcode === 'history_too_short') return 'give_up';
   if (isNotFoundFromProxy(failure)) return rounds < 1 ? 'next_node' : 'give_up';
   // The client throws a 500 at once. A device has nobody to tell, and another node may do better.
   if (isPermanentRequestError(failure) && (mayPause || !isNodeFailure(failure))) return 'give_up';

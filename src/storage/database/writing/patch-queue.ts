@@ -174,6 +174,7 @@ export class PatchQueue {
         throw failure(
           patch.isRetry ? 'precondition_failed' : 'write_outcome_unknown',
           "The document's history does not tell whether an earlier attempt has made this patch. Read the document.",
+          { subcode: 'history_too_short' },
         );
       case 'none': {
         if (head.deleted) throw failure('not_found', 'deleted');

@@ -128,5 +128,5 @@ function conflictAt(id: string, coversEarlierAttempts: boolean): TransactionOutc
 
 function historyTooShort(what: string): TransactionOutcome {
   const reason = `The documents have changed, and their histories are too short to tell ${what}.`;
-  return { kind: 'failed', error: failure('write_outcome_unknown', reason) };
+  return { kind: 'failed', error: failure('write_outcome_unknown', reason, { subcode: 'history_too_short' }) };
 }
