@@ -1,40 +1,15 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import {
   openLeaderlessDatabase,
   openTestDatabase,
   openTestDatabases,
   writeDocument,
 } from '../../../../test/support/memory-database.ts';
+import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
-import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
+import type { StoreOperation } from '../../store/store.ts';
 import type { Database } from '../database.ts';
 import type { IndexerChangesFeed } from './index-feed.ts';
-
-/** A store that runs a function between a scan and the reading of its first chunk. */
-function interruptibleStore(): { readonly store: MemoryStore; during: (() => Promise<unknown>) | undefined } {
-  const inner = createMemoryStore();
-  const scan: KeyValueStore['scan'] = (range, options) => {
-    const chunks = inner.scan(range, options);
-    return (async function* () {
-      const { during } = interruption;
-      interruption.during = undefined;
-      await during?.();
-      yield* chunks;
-    })();
-  };
-  const store = new Proxy(inner, {
-    get(target, name) {
-      if (name === 'scan') return scan;
-      const member: unknown = Reflect.get(target, name);
-      return typeof member === 'function' ? member.bind(target) : member;
-    },
-  });
-  const interruption: { readonly store: MemoryStore; during: (() => Promise<unknown>) | undefined } = {
-    store,
-    during: undefined,
-  };
-  return interruption;
-}
 
 async function contents(feed: IndexerChangesFeed): Promise<Readonly<Record<string, string | undefined>>> {
   const found: Record<string, string | undefined> = {};
@@ -42,17 +17,29 @@ async function contents(feed: IndexerChangesFeed): Promise<Readonly<Record<strin
   return found;
 }
 
-it('shows a document as it was when the feed began, although it changed since', async () => {
-  const interruptible = interruptibleStore();
-  const database = await openTestDatabase(interruptible.store);
+it.each([1, 100])(
+  'shows a document as it was when a feed with %i further changes began, although it changed since',
+  async (changes) => {
+    const database = await openTestDatabase();
+    const first = await writeDocument(database, 'a', { n: 1 });
+    let other: RevisionId | undefined;
+    for (let n = 0; n < changes; n++) other = await writeDocument(database, 'b', {}, other);
+    const feed = database.feed.indexFeed(undefined);
+    await writeDocument(database, 'a', { n: 2 }, first);
+    expect(await contents(feed)).toEqual({ a: '{"n":1}', b: '{}' });
+    expect(await contents(database.feed.indexFeed(feed.end))).toEqual({ a: '{"n":2}' });
+    expect(database.feed.hasAll(feed.end)).toBe(false);
+    expect(database.feed.hasAll(database.feed.indexFeed(feed.end).end)).toBe(true);
+  },
+);
+
+it('has a document that an uncounted commit has moved behind the end of the feed', async () => {
+  const database = await openTestDatabase();
   const first = await writeDocument(database, 'a', { n: 1 });
-  await writeDocument(database, 'b', {});
+  vi.spyOn(database, 'place', 'get').mockReturnValue(1);
+  await writeDocument(database, 'a', { n: 2 }, first);
   const feed = database.feed.indexFeed(undefined);
-  interruptible.during = () => writeDocument(database, 'a', { n: 2 }, first);
-  expect(await contents(feed)).toEqual({ a: '{"n":1}', b: '{}' });
-  expect(await contents(database.feed.indexFeed(feed.end))).toEqual({ a: '{"n":2}' });
-  expect(database.feed.hasAll(feed.end)).toBe(false);
-  expect(database.feed.hasAll(database.feed.indexFeed(feed.end).end)).toBe(true);
+  expect([feed.end.place, await contents(feed)]).toEqual([1, { a: '{"n":2}' }]);
 });
 
 it('names documents that were purged since', async () => {
