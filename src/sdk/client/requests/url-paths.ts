@@ -19,10 +19,14 @@ export function attachmentUrlPath(id: string, name: string): string {
 }
 
 function segment(name: string, error: string, mayBeReserved: boolean): string {
-  if (typeof name !== 'string' || /^\.{0,2}$|[\ud800-\udfff]/u.test(name) || (name.startsWith('_') && !mayBeReserved))
+  if (typeof name !== 'string' || /^\.{0,2}$/.test(name) || (name.startsWith('_') && !mayBeReserved))
     throw invalidCallError(
-      `${Object(name).then ? 'Await the promise: a name' : JSON.stringify(name)} must be a well-formed text, and not "", ".", ".." or "_…".`,
+      `${Object(name).then ? 'Await the promise: a name' : JSON.stringify(name)} must be a text, and not "", ".", ".." or "_…".`,
       error,
     );
-  return encodeURIComponent(name);
+  try {
+    return encodeURIComponent(name);
+  } catch {
+    throw invalidCallError(`${JSON.stringify(name)} is not well-formed Unicode.`, error);
+  }
 }
