@@ -7,6 +7,7 @@
 import { hasHttpStatus, RequestError, rethrowAfterWrite } from './client-errors.ts';
 import { DatabaseClient, type DatabaseClientDependencies } from './database-client.ts';
 import { DocumentWriteQueue } from './documents/document-write-queue.ts';
+import { PatchSender } from './documents/patch-sender.ts';
 import { PreviousWrites } from './documents/previous-writes.ts';
 import { checkCallOptions, extractUrlCredentials, refuseMisplacedOptions } from './input/options.ts';
 import { DatabaseChangeWatcher } from './live/database-change-watcher.ts';
@@ -34,9 +35,6 @@ export type { TokenSource } from './requests/tokens.ts';
 export type * from './types/client-types.ts';
 export type * from './types/sharing-types.ts';
 export type * from './types/switch-types.ts';
-
-import { PatchSender } from './documents/patch-sender.ts';
-
 export { DatabaseClient };
 
 /** One database of a cluster, as {@link TercetClient.database} gives it. */

@@ -23,7 +23,7 @@ import { indexOfRevision, type RevisionGraph, type RevisionGraphNode } from './r
 
 export const manyNodesGraphVersion = 1;
 const oneNode = 2;
-const packedRevisionDigestBytes = 16;
+export const packedRevisionDigestBytes = 16;
 
 export const revisionNodeFlags = {
   deleted: 1,

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
+import { openTestDatabase, writeDocument } from '../../../../test/support/memory-database.ts';
 import { encodeRevisionGraph } from '../../../core/document/graph/graph-codec.ts';
 import { flagRevisionBodiesCompacted, stemRevisionGraph } from '../../../core/document/graph/graph-trimming.ts';
 import { formatRevisionId, generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
@@ -71,4 +72,19 @@ it('keeps the last two graphs of a document, until many other documents are writ
   expect(graphs.map(isKept)).toEqual([false, true, true]);
   for (let n = 1; n <= 200; n++) store(chain(n));
   expect(graphs.some(isKept)).toBe(false);
+});
+
+it('lets an update neither decode nor visit the middle of a long history', async () => {
+  const database = await openTestDatabase();
+  await database.setRevisionsLimit(100);
+  const readNodes = () => database.submit((batch) => batch.head('busy')!.graph.nodes);
+  let revision: RevisionId | undefined;
+  for (let n = 0; n < 110; n++) revision = await writeDocument(database, 'busy', { n }, revision);
+  const middle = (await readNodes())[50]!;
+  const { parents } = middle;
+  const get = vi.fn(() => parents);
+  Object.defineProperty(middle, 'parents', { get });
+  for (let n = 0; n < 5; n++) revision = await writeDocument(database, 'busy', { n }, revision);
+  expect(get).not.toHaveBeenCalled();
+  expect((await readNodes())[55]).toBe(middle);
 });

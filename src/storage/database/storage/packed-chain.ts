@@ -10,6 +10,7 @@
 
 import { RevisionGraphByteReader } from '../../../core/document/graph/graph-bytes.ts';
 import {
+  packedRevisionDigestBytes as digestBytes,
   encodeRevisionNodes,
   revisionNodeFlags as flag,
   manyNodesGraphVersion,
@@ -25,7 +26,6 @@ import type { RevisionChain, RevisionGraph, RevisionGraphNode } from '../../../c
 
 /** A shorter history is decoded faster as a whole. */
 const lengthMin = 4;
-const digestBytes = 16;
 /** The flags of a node, and its digest. */
 const rowBytes = 1 + digestBytes;
 const stateFlags = flag.deleted | flag.stored;
