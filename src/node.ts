@@ -102,6 +102,8 @@ export {
 export type { Database, Databases } from './server/wiring/embedded.ts';
 export { DataDirectoryError } from './storage/store/data-directory.ts';
 
+import { serveOutgrownLeaves } from './replication/cluster/outgrown-leaves.ts';
+
 /** A running node. */
 export interface TercetNode {
   readonly name: string;
@@ -404,7 +406,8 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   parts.add(new ReplicatorDatabaseMigration({ ...replicatorContext, peers }));
   parts.add(drops);
   const doAllLeadersLogContents = () => doAllPeersLogContents(releases, peerNames());
-  parts.add({ start: () => databases.compactions.start({ ...settings, doAllLeadersLogContents }) });
+  const fetchPeerLeaves = serveOutgrownLeaves({ ...base, peers: peerNames });
+  parts.add({ start: () => databases.compactions.start({ ...settings, doAllLeadersLogContents, fetchPeerLeaves }) });
 
   // A node that closes first stores its live documents, while there is a leader. Then it hands over, and answers its last requests.
   parts.add({ close: () => app.leave(() => parts.handOver()) });

@@ -40,9 +40,9 @@ import {
   reportedFailureDetectorPhiMax,
 } from './owners/replica-status.ts';
 import { purgeOnAllReplicas, sendPurgesToOwners } from './purge.ts';
-import { runQuorumRead } from './quorums/quorum-reads.ts';
+import { type NodeQuorumReadPorts, runQuorumRead } from './quorums/quorum-reads.ts';
 import { QuorumWritePath, type QuorumWritePathContext } from './quorums/quorum-writes.ts';
-import { canReadFromLocalReplica, type QuorumReadPorts } from './quorums/read-round.ts';
+import { canReadFromLocalReplica } from './quorums/read-round.ts';
 import { createQuorumReadPorts, createQuorumWritePorts, type QuorumRoundComponents } from './quorums/round-ports.ts';
 import type { QuorumWritePorts } from './quorums/write-round.ts';
 
@@ -67,7 +67,7 @@ export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrate
   readonly #options: LeaderlessStrategyContext;
   #readRepairs = 0;
   #parts: LeaderlessStrategyComponents | undefined;
-  #readPorts: QuorumReadPorts | undefined;
+  #readPorts: NodeQuorumReadPorts | undefined;
   #writePorts: QuorumWritePorts | undefined;
 
   constructor(options: LeaderlessStrategyContext) {

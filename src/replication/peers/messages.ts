@@ -114,6 +114,10 @@ export const peerMessageRegistry = {
   signOut: { kind: 92, form: 'request', body: 'json', by: 'sessions/sign-outs.ts' },
   /** A node at which a worker waits asks for the ends of changed leaderless databases that it does not own. */
   templateEnds: { kind: 93, form: 'request', body: 'json', by: 'cluster/template-updates.ts' },
+  /** Asks which of these leaves a replica has stemmed from their documents' histories. */
+  stemmedLeaves: { kind: 94, form: 'request', body: 'json', by: 'cluster/outgrown-leaves.ts' },
+  /** Asks for the live leaves of documents, before a replica forgets which revisions it has stemmed. */
+  liveLeaves: { kind: 95, form: 'request', body: 'json', by: 'cluster/outgrown-leaves.ts' },
 
   /** A task of `tercet attachments` for one member. */
   bucketTask: { kind: 101, form: 'request', body: 'json', by: 'bucket/maintenance/bucket-maintenance.ts' },

@@ -15,6 +15,7 @@ import type { WriteUserContext } from './model.ts';
 import type { CompactionHolds } from './storage/compaction-holds.ts';
 import type { ContentBucket } from './storage/content-bucket.ts';
 import type { RangeReclaimer } from './storage/range-reclaimer.ts';
+import type { PeerLeavesFetcher } from './storage/stemmed-sweep.ts';
 import type { UnnamedContents } from './storage/unnamed-contents.ts';
 import type { DatabaseWritePath } from './writing/write-path.ts';
 
@@ -32,6 +33,7 @@ export interface ServerDatabaseContext {
   readonly holds: CompactionHolds;
   readonly unnamed: UnnamedContents;
   readonly reclaimer: RangeReclaimer;
+  readonly fetchPeerLeaves: PeerLeavesFetcher;
   /** Absent: all contents of attachments are on the disk. */
   readonly bucket?: ContentBucket | undefined;
   readonly digest: DigestFunction;

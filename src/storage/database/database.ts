@@ -7,6 +7,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { limits } from '../../core/config/config.ts';
 import type { RevisionId } from '../../core/document/graph/revision.ts';
+import type { RevisionGraphNode } from '../../core/document/graph/revision-graph.ts';
 import { encodeHlcStampAuthor, type HlcStamp } from '../../core/document/hlc-stamp.ts';
 import type { FieldRules } from '../../core/document/merge/field-rules.ts';
 import { databaseNotFoundError, failure, type TercetError } from '../../core/errors/errors.ts';
@@ -73,6 +74,7 @@ import {
   type OpenRevisionsOptions,
   type RevsDiffOptions,
   readDocument,
+  readDocumentHead,
 } from './reading/reads.ts';
 import { type DocumentRevisionHistory, readRevisionHistory } from './reading/revision-history.ts';
 import { type DatabaseSnapshot, type DatabaseSnapshotReader, readDatabaseSnapshot } from './reading/snapshot.ts';
@@ -103,6 +105,7 @@ import {
   readReplicatedPurges,
 } from './storage/purge-records.ts';
 import { estimateSizes } from './storage/size-estimate.ts';
+import { type OutgrownLeaf, wasStemmed } from './storage/stemmed-revisions.ts';
 import { bytesWrittenByOperations } from './storage/storage-usage.ts';
 import { isStrategySwitchedError, StrategySwitchWriteGate } from './write-gate.ts';
 import type { RevisionWriteSettings } from './writing/apply-writes.ts';
@@ -196,6 +199,15 @@ export class Database {
   /** The field versions of a revision, for other replicas; see {@link keepsFieldVersions}. */
   fieldVersionsOf({ id, revision }: Pick<DocumentRevision, 'id' | 'revision'>): string | undefined {
     return fieldVersionsOfRevision(this.#context, id, revision);
+  }
+
+  /** A document that the disk lost has none. */
+  leaves(id: string): readonly RevisionGraphNode[] {
+    return readUnlessDamaged(() => readDocumentHead(this.#records, id))?.graph.leaves ?? [];
+  }
+
+  hasStemmed(leaf: OutgrownLeaf): boolean {
+    return wasStemmed(this.#context, leaf);
   }
 
   countRevisions(id: string): number {

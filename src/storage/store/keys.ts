@@ -29,6 +29,7 @@
  *     h id                       head: revision graph, winner's body            (order of _all_docs)
  *     b id* revision             bodies of stored revisions other than the winner
  *     r id* revision             field versions of a revision, where a rule merges: see database/storage/stored-field-versions.ts
+ *     S id* number               revisions that have left the graph by their age: see database/storage/stemmed-revisions.ts
  *     q sequence                 by-sequence index: one entry per document, at its latest change
  *     k bucket                   how many entries the index has in a range of sequences (for `pending`)
  *     L                          the live documents, where many are deleted: see database/reading/live-list.ts (JSON)
@@ -95,6 +96,7 @@ export const databaseKeyKinds = {
   head: 0x68,
   body: 0x62,
   fieldVersions: 0x72,
+  stemmed: 0x53,
   sequence: 0x71,
   bucket: 0x6b,
   liveList: 0x4c,
@@ -317,6 +319,10 @@ export class DatabaseKeyBuilder {
     return this.#ofRevision(databaseKeyKinds.fieldVersions, id, revision);
   }
 
+  stemmed(id: string, number: number): Uint8Array {
+    return this.#ofRevision(databaseKeyKinds.stemmed, id, String(number));
+  }
+
   quarantined(id: string, revision: string): Uint8Array {
     return this.#ofRevision(databaseKeyKinds.quarantine, id, revision);
   }
@@ -349,10 +355,11 @@ export class DatabaseKeyBuilder {
   }
 
   bodiesOf(id: string): StoreKeyRange {
-    const stem = escapeId(encoder.encode(id));
-    const end = stem.slice();
-    end[end.length - 1] = 1;
-    return { from: this.#withTail(databaseKeyKinds.body, stem), to: this.#withTail(databaseKeyKinds.body, end) };
+    return this.#rangeOfDocument(databaseKeyKinds.body, id);
+  }
+
+  stemmedOf(id: string): StoreKeyRange {
+    return this.#rangeOfDocument(databaseKeyKinds.stemmed, id);
   }
 
   blob(sha256Hex: string): Uint8Array {
@@ -382,6 +389,13 @@ export class DatabaseKeyBuilder {
 
   #ofRevision(kind: KeyKind, id: string, revision: string): Uint8Array {
     return this.#withTail(kind, concat(escapeId(encoder.encode(id)), encoder.encode(revision)));
+  }
+
+  #rangeOfDocument(kind: KeyKind, id: string): StoreKeyRange {
+    const stem = escapeId(encoder.encode(id));
+    const end = stem.slice();
+    end[end.length - 1] = 1;
+    return { from: this.#withTail(kind, stem), to: this.#withTail(kind, end) };
   }
 
   #bucketRange(kind: KeyKind, bucket: number, buckets: number): StoreKeyRange {

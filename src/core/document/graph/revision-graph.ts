@@ -338,3 +338,7 @@ function normalizedNode(
   });
   return { revision, parents, deleted, stored };
 }
+
+export function highestGenerationOf(leaves: readonly Pick<RevisionGraphNode, 'revision'>[]): number {
+  return leaves.reduce((highest, { revision }) => Math.max(highest, generationOf(revision)), 0);
+}

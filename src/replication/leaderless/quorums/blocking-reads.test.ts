@@ -9,8 +9,7 @@ import { sha256Digest128 } from '../../../core/runtime/digest.ts';
 import { systemClock } from '../../../core/runtime/system-clock.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import { readLocalReplicaDocument, replicaDocumentDigest } from '../messages/local-replica-reads.ts';
-import { runQuorumRead } from './quorum-reads.ts';
-import type { QuorumReadPorts } from './read-round.ts';
+import { type NodeQuorumReadPorts, runQuorumRead } from './quorum-reads.ts';
 
 const settings = buildLeaderlessSettings({ n: 2, r: 2, w: 2, quorum: 'strict', readRepair: 'blocking' }, 2);
 
@@ -37,7 +36,8 @@ async function readOf(
 ) {
   const brought: RevisionId[] = [];
   const replied = <Answer>(answer: Answer) => ({ kind: 'answered', answers: [answer], elapsedMs: 1 }) as const;
-  const ports: QuorumReadPorts = {
+  const ports: NodeQuorumReadPorts = {
+    transport: { request: unasked, reportMalformed: unasked },
     self: 'n1',
     digest: sha256Digest128,
     clock: systemClock,

@@ -11,8 +11,7 @@ import type { Database } from '../../../storage/database/database.ts';
 import type { RevisionWithHistory } from '../../../storage/database/reading/full-revisions.ts';
 import { createMemoryStore } from '../../../storage/store/memory-store.ts';
 import { readLocalReplicaDocument, replicaDocumentDigest } from '../messages/local-replica-reads.ts';
-import { runQuorumRead } from './quorum-reads.ts';
-import type { QuorumReadPorts } from './read-round.ts';
+import { type NodeQuorumReadPorts, runQuorumRead } from './quorum-reads.ts';
 
 const count = 2_500;
 
@@ -34,7 +33,8 @@ async function readBeside(
   readRepair: LeaderlessSettings['readRepair'],
 ) {
   const replied = <Answer>(answer: Answer) => ({ kind: 'answered', answers: [answer], elapsedMs: 1 }) as const;
-  const ports: QuorumReadPorts = {
+  const ports: NodeQuorumReadPorts = {
+    transport: { request: unasked, reportMalformed: unasked },
     self: 'n1',
     digest: sha256Digest128,
     clock: systemClock,

@@ -15,6 +15,10 @@ import {
   createOverlayDocumentReader,
   type DocumentReader,
 } from '../../../storage/database/reading/overlay-reads.ts';
+import { outgrownLeavesOf, tombstoneOfStemmedLeaf } from '../../../storage/database/storage/stemmed-revisions.ts';
+import { requestStemmedLeaves } from '../../cluster/outgrown-leaves.ts';
+import { PeerRequestError } from '../../peers/peer-link.ts';
+import type { PeerRequester } from '../../peers/typed-requests.ts';
 import type { QuorumReadResult } from '../../services/leaderless-services.ts';
 import type { LeaderlessReplicaSet } from '../owners/replica-sets.ts';
 import {
@@ -26,12 +30,18 @@ import {
 
 export type MergedQuorumReadResult = Omit<QuorumReadResult, 'n' | 'r'>;
 
+export interface NodeQuorumReadPorts extends QuorumReadPorts {
+  readonly transport: PeerRequester;
+}
+
+type AnsweredRead = Extract<QuorumReadDecision, { kind: 'answered' }>;
+
 /**
  * Only an owner may call this.
  * @throws TercetError `consistency_unavailable` when too few replicas answer in time
  */
 export async function runQuorumRead(
-  ports: QuorumReadPorts,
+  ports: NodeQuorumReadPorts,
   request: QuorumReadRequest,
 ): Promise<MergedQuorumReadResult> {
   const { set, settings } = request;
@@ -54,8 +64,11 @@ export async function runQuorumRead(
   switch (decided.kind) {
     case 'agreed':
       return { reader: undefined, from, isAgreed: true };
-    case 'answered':
-      return { reader: await runInTimeSlices(tenant, readerFor(decided, request, ports)), from, isAgreed: false };
+    case 'answered': {
+      const leaves = await withStemmedLeavesEnded(decided, request, ports);
+      const reader = await runInTimeSlices(tenant, readerFor({ ...decided, leaves }, request, ports));
+      return { reader, from, isAgreed: false };
+    }
     case 'unreached': {
       const who = from.length === 0 ? 'none' : `only ${from.join(', ')}`;
       const what = decided.during === 'read' ? `${who} answered in time` : `${who} stored the newest revisions in time`;
@@ -67,9 +80,29 @@ export async function runQuorumRead(
   }
 }
 
+/** The leaf of a replica that is far behind looks like a sibling, and only the replicas that have stemmed it know better. */
+async function withStemmedLeavesEnded(
+  { from, leaves }: AnsweredRead,
+  { id, set: { database }, settings }: QuorumReadRequest,
+  { digest, self, transport }: NodeQuorumReadPorts,
+): Promise<readonly RevisionWithHistory[]> {
+  const outgrown = outgrownLeavesOf(id, leaves, database.revisionsLimit());
+  if (outgrown.length === 0) return leaves;
+  const ask = async (node: string) => {
+    if (node === self) return outgrown.filter((leaf) => database.hasStemmed(leaf));
+    const request = { database: database.name, leaves: outgrown };
+    return requestStemmedLeaves(transport, node, request, settings.readTimeoutMs).catch((cause: unknown) => {
+      if (!(cause instanceof PeerRequestError)) throw cause;
+      throw failure('consistency_unavailable', `${node} has not told whether an old revision was replaced.`);
+    });
+  };
+  const stemmed = new Set((await Promise.all(from.map(ask))).flat().map(({ revision }) => revision));
+  return leaves.map((leaf) => (stemmed.has(leaf.revision) ? tombstoneOfStemmedLeaf(leaf, digest) : leaf));
+}
+
 /** Undefined: this node's replica has the answer by now. */
 function* readerFor(
-  { grave, leaves }: Extract<QuorumReadDecision, { kind: 'answered' }>,
+  { grave, leaves }: AnsweredRead,
   { id, set, settings }: QuorumReadRequest,
   { clock, digest }: QuorumReadPorts,
 ): PausableComputation<DocumentReader | undefined> {

@@ -2,6 +2,7 @@
 
 import type { DigestFunction } from '../../../core/document/graph/revision.ts';
 import type { Clock } from '../../../core/runtime/ports.ts';
+import type { PeerRequester } from '../../peers/typed-requests.ts';
 import type { HintedHandoff } from '../hints/hinted-handoff.ts';
 import { readLocalReplicaDocument, replicaDocumentDigest } from '../messages/local-replica-reads.ts';
 import type { RemoteRevisionApplier } from '../messages/remote-revision-applier.ts';
@@ -9,12 +10,13 @@ import type { ReplicaRpcClient } from '../messages/replica-rpc-client.ts';
 import type { ReplicaRevisionSender } from '../messages/revision-sender.ts';
 import type { PeerLivenessMonitor } from '../owners/liveness-monitor.ts';
 import type { LeaderlessReplicaSetRegistry } from '../owners/replica-sets.ts';
-import type { QuorumReadPorts } from './read-round.ts';
+import type { NodeQuorumReadPorts } from './quorum-reads.ts';
 import type { QuorumWritePorts } from './write-round.ts';
 
 export interface QuorumRoundComponents {
   readonly self: string;
   readonly clock: Clock;
+  readonly transport: PeerRequester;
   readonly caller: ReplicaRpcClient;
   readonly delivery: ReplicaRevisionSender;
   readonly handoff: HintedHandoff;
@@ -37,15 +39,16 @@ export function createQuorumWritePorts(
 }
 
 export function createQuorumReadPorts(
-  { caller, clock, delivery, applier, liveness, self }: QuorumRoundComponents,
+  { caller, clock, delivery, applier, liveness, self, transport }: QuorumRoundComponents,
   sets: LeaderlessReplicaSetRegistry,
   { digest, onRepair }: { readonly digest: DigestFunction; readonly onRepair: () => void },
-): QuorumReadPorts {
+): NodeQuorumReadPorts {
   return {
     self,
     digest,
     clock,
     caller,
+    transport,
     liveness,
     localDigest: replicaDocumentDigest,
     localDocument: readLocalReplicaDocument,

@@ -7,6 +7,7 @@
  * Left out: purges, which leave no trace in the index. After a purge the whole database has to be sent.
  */
 
+import { highestGenerationOf } from '../../../core/document/graph/revision-graph.ts';
 import { sha256Digest128 } from '../../../core/runtime/digest.ts';
 import { allDatabasesTenant, yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import type { Database } from '../../../storage/database/database.ts';
@@ -116,11 +117,11 @@ export async function collectChangedDocuments(
   const chunks = lastSequence === since.sequence ? [] : snapshot.scan(keys.range(databaseKeyKinds.sequence, from));
   for await (const entries of chunks) {
     for (const { value } of entries) {
-      for (const record of recordsOfDocument(snapshot, source, decodeChangesFeedRecord(value).id)) {
+      for await (const record of recordsOfDocument(snapshot, source, decodeChangesFeedRecord(value).id)) {
         records.push(record);
         bytes += snapshotRecordByteLength(record);
+        if (bytes > bytesMax) return undefined;
       }
-      if (bytes > bytesMax) return undefined;
       const pause = yieldIfTimeSliceOver(allDatabasesTenant);
       if (pause !== undefined) await pause;
     }
@@ -128,11 +129,11 @@ export async function collectChangedDocuments(
   return { records, bytes };
 }
 
-function* recordsOfDocument(
+async function* recordsOfDocument(
   snapshot: StoreReader,
   { database, keys, reference }: SnapshotSourceDatabase,
   id: string,
-): Generator<SnapshotKeyValue> {
+): AsyncGenerator<SnapshotKeyValue> {
   const recordOf = (key: Uint8Array, value = snapshot.get(key)) => {
     if (value === undefined) throw new Error(`a record of a document of database ${reference} is missing`);
     return { reference, suffix: stripDatabaseKeyPrefix(key), value };
@@ -150,4 +151,8 @@ function* recordsOfDocument(
     const versions = readUnlessDamaged(() => snapshot.get(key));
     if (versions !== undefined) yield recordOf(key, versions);
   }
+  // The follower may lead its region when another region returns with an old leaf.
+  if (highestGenerationOf(graph.leaves) <= database.revisionsLimit()) return;
+  for await (const entries of snapshot.scan(keys.stemmedOf(id), { onLost: () => {} }))
+    for (const { key, value } of entries) yield recordOf(key, value);
 }

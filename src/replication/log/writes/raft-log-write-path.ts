@@ -36,7 +36,11 @@ import type {
 import type { DatabaseSettings } from '../../../storage/database/settings.ts';
 import type { BlobPart } from '../../../storage/database/storage/blob-record.ts';
 import type { BlobContent } from '../../../storage/database/storage/blobs.ts';
-import { applyDocumentEdit, applyReplicatedRevision } from '../../../storage/database/writing/apply-writes.ts';
+import {
+  applyDocumentEdit,
+  applyReplicatedRevision,
+  endOfStemmedArrival,
+} from '../../../storage/database/writing/apply-writes.ts';
 import { applyDeposedLeaderRevision } from '../../../storage/database/writing/late-revision.ts';
 import { applyPurgePlan, type PurgeRequest, planPurge } from '../../../storage/database/writing/purge.ts';
 import {
@@ -245,7 +249,9 @@ export class RaftDatabaseWritePath implements DatabaseWritePath {
       if (keptBy !== undefined)
         options.onOvertaken?.({ id: incoming.id, revision: incoming.revision, keptBy: keptBy.revision });
       // An overtaken revision and its tombstone are in one entry, so that no node ever shows the revision without the tombstone.
-      const toLog = keptBy === undefined ? [incoming] : [incoming, keptBy];
+      const toLog = [incoming, keptBy ?? endOfStemmedArrival(batch, incoming, settings)].filter(
+        (each) => each !== undefined,
+      );
       // In the cluster's log, tombstones end the other sides of a client's merge. A restored merge keeps its parents.
       // So does any merge under `fields`, or the leader would merge its sides again before the tombstones come.
       const namesParents =

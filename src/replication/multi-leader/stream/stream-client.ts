@@ -4,6 +4,8 @@ import { Semaphore } from '../../../core/runtime/semaphore.ts';
 import type { BlobReference } from '../../../storage/database/model.ts';
 import type { RevisionWithHistory } from '../../../storage/database/reading/full-revisions.ts';
 import type { CopiedBlob } from '../../../storage/database/storage/blobs.ts';
+import type { OutgrownLeaf } from '../../../storage/database/storage/stemmed-revisions.ts';
+import { requestStemmedLeaves } from '../../cluster/outgrown-leaves.ts';
 import { type PeerRequestDeclaration, type PeerRequester, sendPeerRequest } from '../../peers/typed-requests.ts';
 import { AttachmentReadError, type RevisionSkippedByReplication } from '../../replicator/replication-endpoint.ts';
 import type { ChangeFeedBatch, FeedUpdatesResponse, SourceFeedCursor } from '../core/stream-model.ts';
@@ -71,6 +73,12 @@ export class MultiLeaderStreamClient {
 
   purges(request: MultiLeaderStreamRequests['streamPurges']): Promise<MultiLeaderStreamResponse<'streamPurges'>> {
     return this.#request(multiLeaderStreamPeerRequests.streamPurges, request);
+  }
+
+  async stemmed(name: string, leaves: readonly OutgrownLeaf[]): Promise<readonly OutgrownLeaf[]> {
+    const stemmed = await requestStemmedLeaves(this.#transport, this.#peer, { database: name, leaves });
+    this.#signal.throwIfAborted();
+    return stemmed;
   }
 
   async *revisions(request: MultiLeaderStreamRequests['streamRevisions']): AsyncIterable<{

@@ -8,12 +8,11 @@
 
 import { limits } from '../../../core/config/config.ts';
 import { stemRevisionGraph } from '../../../core/document/graph/graph-trimming.ts';
-import { generationOf } from '../../../core/document/graph/revision.ts';
 import {
   countMergedParents,
+  highestGenerationOf,
   type RevisionGraph,
   revisionCountOf,
-  revisionNodesOf,
 } from '../../../core/document/graph/revision-graph.ts';
 import { isJsonObject, keysInSourceOrder } from '../../../core/document/json/json-values.ts';
 import { failure, type TercetError } from '../../../core/errors/errors.ts';
@@ -35,8 +34,8 @@ export function checkRevisionGraphLimits(
 ): TercetError | undefined {
   if (author?.isAdmin !== false) return undefined;
   const generationLimit =
-    Math.max(freeGenerations, head ? highestGenerationOf(head.graph) : 0) + limits.documentRevisionsMax;
-  if (highestGenerationOf(grown) > generationLimit)
+    Math.max(freeGenerations, head ? highestGenerationOf(head.graph.leaves) : 0) + limits.documentRevisionsMax;
+  if (highestGenerationOf(grown.leaves) > generationLimit)
     return failure('forbidden', `Only a server admin can give this document a generation above ${generationLimit}.`);
   if (sizeOf(grown) <= limits.documentRevisionsMax) return undefined;
   const allowed = Math.max(limits.documentRevisionsMax, head === undefined ? 0 : sizeOf(head.graph));
@@ -82,11 +81,6 @@ function tooManyRevisions(): TercetError {
 function tooManyAttachments(): TercetError {
   const reason = `Only a server admin can give a document more than ${limits.documentAttachmentsMax} attachments (documentAttachmentsMax).`;
   return failure('forbidden', reason, { limit: 'documentAttachmentsMax' });
-}
-
-function highestGenerationOf(graph: RevisionGraph): number {
-  const newest = revisionNodesOf(graph).at(0);
-  return newest === undefined ? 0 : generationOf(newest.revision);
 }
 
 /** Each further parent of a merge counts like a revision, because clients see a tombstone for it. */

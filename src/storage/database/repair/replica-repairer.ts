@@ -123,6 +123,7 @@ const dispensable: ReadonlySet<number | undefined> = new Set([
   databaseKeyKinds.contested,
   databaseKeyKinds.caughtUp,
   databaseKeyKinds.fieldVersions,
+  databaseKeyKinds.stemmed,
 ]);
 const listingIds: ReadonlySet<number | undefined> = new Set([
   databaseKeyKinds.bucketIds,

@@ -26,6 +26,7 @@ import type { Database } from '../database.ts';
 import type { Databases, DatabasesContext } from '../databases.ts';
 import { deleteContentReferences } from './content-references.ts';
 import { RangeReclaimer } from './range-reclaimer.ts';
+import type { PeerLeavesFetcher } from './stemmed-sweep.ts';
 import { UnnamedContents } from './unnamed-contents.ts';
 
 export interface CompactionRules {
@@ -33,6 +34,7 @@ export interface CompactionRules {
   readonly oldRevisionsBytesMax: number;
   /** Whether every node that may lead a log keeps rule 2. */
   readonly doAllLeadersLogContents: () => Promise<boolean>;
+  readonly fetchPeerLeaves?: PeerLeavesFetcher;
 }
 
 const databasesAtOnce = 2;
@@ -50,6 +52,8 @@ const never = Number.POSITIVE_INFINITY;
 export class CompactionQueue {
   readonly unnamed: UnnamedContents;
   readonly reclaimer: RangeReclaimer;
+  /** No node answers before the start. */
+  readonly fetchPeerLeaves: PeerLeavesFetcher = async (...request) => this.#rules?.fetchPeerLeaves?.(...request);
   readonly #context: DatabasesContext;
   readonly #databases: Databases;
   readonly #compacting: BackgroundTask;

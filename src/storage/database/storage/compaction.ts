@@ -40,6 +40,7 @@ import {
   putJsonRecordOperation,
   type RevisionBodyRecord,
 } from './records.ts';
+import { sweepStemmedRevisions } from './stemmed-sweep.ts';
 
 const DOCUMENTS_PER_BATCH = 200;
 /** A pass over the database is worth its cost when the leftovers are this part of the live data. */
@@ -156,6 +157,7 @@ async function compactAutomatically(context: CompactionContext): Promise<void> {
   const liveBytes = bodyBytes + (documents + tombstones) * revisionRecordBytes;
   await compactRevisions(context, { passesOverAll: supersededBytes >= liveBytes * PASS_PART_MIN });
   if ((leaderless?.strays ?? 0) >= (documents + tombstones) * PASS_PART_MIN) await forgetStrayIds(context);
+  await sweepStemmedRevisions(context, { isErasing: false });
   await reclaimer.reclaimLater([keys.range(databaseKeyKinds.body)]);
 }
 
@@ -164,6 +166,7 @@ async function compactOnRequest(context: CompactionContext): Promise<void> {
   const { compactions } = settings();
   await compactRevisions(context, { passesOverAll: true });
   await forgetStrayIds(context);
+  await sweepStemmedRevisions(context, { isErasing: true });
   if (stopped()) return;
   await surveyDatabase(context);
   if (context.isLogged !== true) await sweepUnwantedContents(context);

@@ -23,6 +23,7 @@ import {
   addRevision,
   emptyRevisionGraph,
   findRevisionGraphNode,
+  highestGenerationOf,
   isLeafRevision,
   type RevisionGraph,
   revisionCountOf,
@@ -54,6 +55,7 @@ import { documentHeadFromGrave, restoreTombstonesFromGrave } from '../leaderless
 import type { QuarantinedRevival } from '../leaderless/quarantine.ts';
 import type { DocumentEdit, EditOutcome, KeepAttachmentEdit, ReplicatedRevision } from '../model.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
+import { tombstoneOfStemmedLeaf } from '../storage/stemmed-revisions.ts';
 import {
   buildRevisionFromEdit,
   findIdempotentEditOutcome,
@@ -68,7 +70,12 @@ import {
 } from './edited-revision.ts';
 import { isCoveredByPurge } from './purge-fence.ts';
 import { fencedWriteError, hasRetryFence } from './retry-fence.ts';
-import { deleteRemovedRevisionBodies, storeNewRevision, storeWinnerInDocumentHead } from './store-revision.ts';
+import {
+  deleteRemovedRevisionBodies,
+  recordStemmedRevisions,
+  storeNewRevision,
+  storeWinnerInDocumentHead,
+} from './store-revision.ts';
 import { findRepeatedRecord } from './unchanged-edits.ts';
 import { retryAfterValidationOutcome } from './validation-pending.ts';
 import type { WriteBatch } from './write-batch.ts';
@@ -194,7 +201,25 @@ export function applyReplicatedRevision(
   if (head !== undefined && isKnownRevision(head, revision)) return applyKnownRevision(batch, head, arrival, settings);
   const outdated = settings.isOfClient ? checkOutdatedCopy(batch, present, arrival) : undefined;
   if (outdated !== undefined) return failed(id, outdated);
-  return applyNewRevision(batch, head, arrival, settings);
+  const end = endOfStemmedArrival(batch, arrival, settings);
+  if (end === undefined) return applyNewRevision(batch, head, arrival, settings);
+  const ended = applyReplicatedRevision(batch, end, settings);
+  return ended.kind === 'failed' ? ended : taken(arrival);
+}
+
+/**
+ * The tombstone that is stored in place of a revision which this replica has stemmed. It tells the sender that its leaf was replaced.
+ * Members of a log keep their records for different times, so the leader decides, and logs the tombstone.
+ */
+export function endOfStemmedArrival(
+  batch: WriteBatch,
+  { deleted, id, revision }: ReplicatedRevision,
+  { digest, isEntry }: RevisionWriteSettings,
+): ReplicatedRevision | undefined {
+  const head = deleted || isEntry ? undefined : batch.head(id);
+  const leaf = head && { id, revision, reached: highestGenerationOf(head.graph.leaves) };
+  if (leaf === undefined || leaf.reached <= generationOf(revision)) return undefined;
+  return batch.stemmed.has(leaf) ? tombstoneOfStemmedLeaf(leaf, digest) : undefined;
 }
 
 /** A leaf of which the graph has only the id still needs its body, and so counts as new. */
@@ -435,7 +460,7 @@ export function compactDocument(
   );
   if (batch.keepsFieldVersions) keepCompactedFieldVersions(batch, head, old, digest);
   for (const revision of old) batch.setBody(id, revision, undefined);
-  deleteRemovedRevisionBodies(batch, head, head.graph, graph);
+  recordStemmedRevisions(batch, id, graph, deleteRemovedRevisionBodies(batch, head, head.graph, graph));
   if (graph !== head.graph) batch.keepSequence(id, { ...head, graph });
   if (revisionCountOf(graph) < revisionCountOf(head.graph)) batch.recordUnlistedChange(id);
 }

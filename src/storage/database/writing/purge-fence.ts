@@ -14,9 +14,11 @@
  */
 
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
+import { generationOf } from '../../../core/document/graph/revision.ts';
+import { highestGenerationOf } from '../../../core/document/graph/revision-graph.ts';
 import { encodeHlcStampAuthor, type HlcStamp, parseHlcStampAuthor } from '../../../core/document/hlc-stamp.ts';
 import type { ReplicatedPurge } from '../model.ts';
-import { purgeRetentionMs } from '../storage/purge-records.ts';
+import { type PurgeFence, purgeRetentionMs } from '../storage/purge-records.ts';
 import type { WriteBatch } from './write-batch.ts';
 
 interface StampedRevision {
@@ -30,17 +32,43 @@ export function purgeNames({ ancestors, revisions }: Omit<ReplicatedPurge, 'id'>
 
 /** Rule 1. Replicas forget a purge at different times, so all of them must take a copy that arrives after the first one may have. */
 export function purgeCovers(purge: Omit<ReplicatedPurge, 'id'>, { revision, stamp }: StampedRevision): boolean {
+  return precedesPurge(stamp, purge) && purgeNames(purge, revision);
+}
+
+/**
+ * Whether the history that a purge names begins above all these leaves. They may then be its stemmed ancestors, which a replica
+ * that still has one adds to the purge later (multi-leader/stream/copy-purges.ts).
+ */
+export function purgeBeginsAbove(
+  { ancestors }: Omit<ReplicatedPurge, 'id'>,
+  leaves: readonly StampedRevision[],
+): boolean {
+  const [generations, highest] = [new Set(ancestors.map(generationOf)), highestGenerationOf(leaves)];
+  return [...generations].some((each) => each > highest && !generations.has(each - 1));
+}
+
+function precedesPurge(stamp: HlcStamp | undefined, purge: Omit<ReplicatedPurge, 'id'>): boolean {
   const isArrivalTime = stamp !== undefined && parseHlcStampAuthor(stamp).isArrivalTime;
-  return (stamp?.ms ?? 0) <= purge.timeMs + (isArrivalTime ? purgeRetentionMs : 0) && purgeNames(purge, revision);
+  return (stamp?.ms ?? 0) <= purge.timeMs + (isArrivalTime ? purgeRetentionMs : 0);
 }
 
 export function isCoveredByPurge(batch: WriteBatch, id: string, stamped: StampedRevision): boolean {
   return batch.purgeFencesOf(id).some((fence) => purgeCovers(fence, stamped));
 }
 
-/** The stamp with which a revision is stored (rule 2). */
-export function stampAfterPurges(batch: WriteBatch, id: string, stamped: StampedRevision): HlcStamp | undefined {
-  const covering = batch.purgeFencesOf(id).filter((fence) => purgeCovers(fence, stamped));
+/**
+ * The stamp with which a revision is stored (rule 2).
+ * @param leaves those of the document, if a client brings the revision. No purge must cover it later either
+ */
+export function stampAfterPurges(
+  batch: WriteBatch,
+  id: string,
+  stamped: StampedRevision,
+  leaves?: readonly StampedRevision[],
+): HlcStamp | undefined {
+  const mayName = (fence: PurgeFence) =>
+    purgeNames(fence, stamped.revision) || (leaves && purgeBeginsAbove(fence, leaves));
+  const covering = batch.purgeFencesOf(id).filter((fence) => precedesPurge(stamped.stamp, fence) && mayName(fence));
   if (covering.length === 0) return stamped.stamp;
   const ms = covering.reduce((latest, { timeMs }) => Math.max(latest, timeMs + 1), batch.latestTimeMs);
   const author = stamped.stamp ? parseHlcStampAuthor(stamped.stamp) : { node: batch.ownNode, user: undefined };

@@ -13,8 +13,10 @@ import {
 import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
 import {
   findRevisionGraphNode,
+  highestGenerationOf,
   isLeafRevision,
   type RevisionGraph,
+  type RevisionGraphNode,
   revisionCountOf,
   revisionNodesOf,
   revisionsInGenerations,
@@ -39,9 +41,14 @@ export function storeNewRevision(
   head: DocumentHead | undefined,
   grown: RevisionGraph,
   made: NewRevision,
-  settings: { readonly revisionsLimit: number; readonly forgetsBranches?: boolean },
+  settings: { readonly revisionsLimit: number; readonly forgetsBranches?: boolean; readonly isOfClient?: boolean },
 ): void {
-  const stamp = stampAfterPurges(batch, id, { revision: made.revision, stamp: made.record.stamp });
+  const stamp = stampAfterPurges(
+    batch,
+    id,
+    { revision: made.revision, stamp: made.record.stamp },
+    settings.isOfClient ? grown.leaves : undefined,
+  );
   const added = stamp === made.record.stamp ? made : { ...made, record: { ...made.record, stamp } };
   // A path can be longer than the limit only when the graph has more nodes than the limit.
   const graph =
@@ -58,7 +65,7 @@ export function storeNewRevision(
   // The field versions of the parent are about as long.
   if (added.fieldVersions !== undefined) batch.addSupersededBytes(revisionRecordBytes + added.fieldVersions.length);
   if (head.sequence === 0) removeGraveOfRevivedDocument(batch, head);
-  if (graph !== grown) deleteRemovedRevisionBodies(batch, head, grown, graph);
+  if (graph !== grown) recordStemmedRevisions(batch, id, graph, deleteRemovedRevisionBodies(batch, head, grown, graph));
   storeWinnerInDocumentHead(batch, head, graph, added);
   const forgets =
     (settings.forgetsBranches ?? batch.forgetsBranches) && winningLeafOf(graph)?.revision === added.revision;
@@ -86,29 +93,47 @@ function forgetOldBranches(batch: WriteBatch, head: DocumentHead, revisionsLimit
     if (batch.keepsFieldVersions && batch.fieldVersionsOf(id, revision) !== undefined)
       batch.setFieldVersions(id, revision, undefined);
   }
+  const forgotten = old.filter(({ revision }) => findRevisionGraphNode(graph, revision) === undefined);
+  recordStemmedRevisions(batch, id, graph, forgotten);
   batch.keepSequence(id, { ...head, graph });
 }
 
-/** Deletes the bodies and field versions of revisions that left the graph. The winner's body goes with the head. */
+/** The followers of a single leader send it no leaves, and a tombstone that returns undoes nothing. */
+export function recordStemmedRevisions(
+  batch: WriteBatch,
+  id: string,
+  graph: RevisionGraph,
+  stemmed: readonly RevisionGraphNode[],
+): void {
+  if (batch.isSingleLeader) return;
+  const reached = highestGenerationOf(graph.leaves);
+  for (const { deleted, revision } of stemmed) if (!deleted) batch.stemmed.add({ id, revision, reached });
+}
+
+/** Deletes the bodies and field versions of revisions that left the graph, and returns these. The winner's body goes with the head. */
 export function deleteRemovedRevisionBodies(
   batch: WriteBatch,
   head: DocumentHead,
   before: RevisionGraph,
   now: RevisionGraph,
-): void {
+): readonly RevisionGraphNode[] {
   // The remaining nodes keep their order, so one pass over both graphs finds the others.
   // Stemming mostly leaves the last of them in its place, and the pass then begins behind it.
   const [all, remaining] = [revisionNodesOf(before), revisionNodesOf(now)];
   const last = remaining.length - 1;
   let kept = last >= 0 && remaining.at(last)?.revision === all.at(last)?.revision ? remaining.length : 0;
-  for (const { stored, revision } of all.slice(kept)) {
+  const removed: RevisionGraphNode[] = [];
+  for (const node of all.slice(kept)) {
+    const { revision, stored } = node;
     if (remaining.at(kept)?.revision === revision) kept += 1;
     else {
+      removed.push(node);
       if (stored && revision !== head.winner) batch.setBody(head.id, revision, undefined);
       if (batch.keepsFieldVersions) batch.setFieldVersions(head.id, revision, undefined);
     }
   }
   assert(kept === remaining.length, 'the graph has only lost nodes');
+  return removed;
 }
 
 /** Moves bodies so that the winner's is in the head, and every other stored one in its own record. */

@@ -60,6 +60,7 @@ import {
   putRevisionBodyOperation,
   type RevisionBodyRecord,
 } from '../storage/records.ts';
+import { StemmedRevisionRecords } from '../storage/stemmed-revisions.ts';
 import { readFieldVersionsRecord } from '../storage/stored-field-versions.ts';
 import { writeCostOfDocument, writeCostWeights } from './write-batch-cost.ts';
 
@@ -174,6 +175,7 @@ export class WriteBatch {
   readonly #designs = new Set<string>();
   #fieldVersions: Map<string, { key: Uint8Array; text: string | undefined }> | undefined;
   #hasFieldVersions: true | undefined;
+  #stemmed: StemmedRevisionRecords | undefined;
   #removed: RemovedDocument[] | undefined;
   #unlistedIds: Set<string> | undefined;
   #amendments: number | undefined;
@@ -398,6 +400,11 @@ export class WriteBatch {
     return this.#context.forgetsBranches === true;
   }
 
+  get stemmed(): StemmedRevisionRecords {
+    this.#stemmed ??= new StemmedRevisionRecords(this.#context);
+    return this.#stemmed;
+  }
+
   fieldVersionsOf(id: string, revision: RevisionId): string | undefined {
     const pending = this.#fieldVersions?.get(bodyName(id, revision));
     const text = pending === undefined ? readFieldVersionsRecord(this.#context, id, revision) : pending.text;
@@ -572,6 +579,7 @@ export class WriteBatch {
       const head = this.#heads.has(id) ? undefined : this.#committed.get(id);
       if (head !== undefined) operations.push(putDocumentHeadOperation(keys.ofText(databaseKeyKinds.head, id), head));
     }
+    this.#stemmed?.finish(operations, this.#context.writer.nowMs());
     this.#recordRemovedDocuments(operations);
     if (this.#logChapters !== undefined) operations.push(this.#logChapters.operation(this.#context));
     const leaderless = this.leaderless?.finish(operations);

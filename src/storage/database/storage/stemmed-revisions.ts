@@ -1,0 +1,140 @@
+/**
+ * Remembers the revisions that have left a document's graph by their age, for as long as another node may have one as its leaf.
+ * Without that, the leaf of a node that was away would look like a concurrent edit, and would undo a deletion:
+ *
+ *     n1   1,502 deleted … 503, and a fingerprint of each older revision
+ *     n3   2-b                  n1 finds 2-b, so a derived tombstone ends it. It does not find 2-x, which stays a conflict
+ *
+ * Write batches add to the records, and compaction deletes them. A record covers 32 generations of one document:
+ *
+ *     u48 time of its last change · f64 generation of the document at its first · 8 bytes for each revision
+ *
+ * 1. A recorded revision has a descendant. A lost record costs a conflict, and never an edit.
+ * 2. A record counts only for a history that has reached its generation. After a purge, the same revision may be a new write.
+ */
+
+import { keptBranchGenerationsMin } from '../../../core/document/graph/old-branches.ts';
+import {
+  type DigestFunction,
+  generationOf,
+  type RevisionId,
+  revisionDigestOf,
+} from '../../../core/document/graph/revision.ts';
+import { highestGenerationOf } from '../../../core/document/graph/revision-graph.ts';
+import { derivedTombstoneIdOf, type RevisionTreeLeaf } from '../../../core/document/graph/tree-projection.ts';
+import { readUnlessDamaged } from '../../store/damaged-values.ts';
+import { readUint48BE, writeUint48BE } from '../../store/keys.ts';
+import type { StoreOperation } from '../../store/store.ts';
+import type { ServerDatabaseContext } from '../context.ts';
+import type { RevisionWithHistory } from '../reading/full-revisions.ts';
+import { asBuffer } from './records.ts';
+
+/** A leaf that a newer revision may have replaced, although no history shows it. */
+export interface OutgrownLeaf {
+  readonly id: string;
+  readonly revision: RevisionId;
+  /** The highest generation of the document, for rule 2. */
+  readonly reached: number;
+}
+
+type RecordSource = Pick<ServerDatabaseContext, 'digest' | 'keys' | 'store'>;
+
+const generationsPerRecord = 32;
+const [generationAt, fingerprintsAt, fingerprintBytes] = [6, 14, 8];
+
+/** Whether a replica whose history has reached a generation may have stemmed the revision, or forgotten its branch. */
+export function isOutgrown({ reached, revision }: Omit<OutgrownLeaf, 'id'>, revisionsLimit: number): boolean {
+  return reached - generationOf(revision) >= Math.min(revisionsLimit, keptBranchGenerationsMin);
+}
+
+/** The live leaves that another leaf of their document has outgrown. */
+export function outgrownLeavesOf(
+  id: string,
+  leaves: readonly RevisionTreeLeaf[],
+  revisionsLimit: number,
+): OutgrownLeaf[] {
+  const reached = highestGenerationOf(leaves);
+  const live = leaves.flatMap(({ deleted, revision }) => (deleted ? [] : { id, revision, reached }));
+  return live.filter((leaf) => isOutgrown(leaf, revisionsLimit));
+}
+
+export function wasStemmed(source: RecordSource, leaf: OutgrownLeaf): boolean {
+  return isProofOf(readRecord(source, leaf.id, recordNumberOf(leaf.revision)), leaf, source.digest);
+}
+
+/** Its path has only the leaf, because no record vouches for the ancestors that a sender names. */
+export function tombstoneOfStemmedLeaf(
+  { id, revision: leaf }: Omit<OutgrownLeaf, 'reached'>,
+  digest: DigestFunction,
+): RevisionWithHistory {
+  const revision = derivedTombstoneIdOf(leaf, digest);
+  const path = { start: generationOf(revision), ids: [revision, leaf].map(revisionDigestOf) };
+  return { id, revision, path, deleted: true, body: Buffer.from('{}'), attachments: [] };
+}
+
+export function stemmedRecordTimeMs(record: Uint8Array): number {
+  return readUint48BE(record, 0);
+}
+
+export function stemmedRecordHas(record: Uint8Array, revision: RevisionId, digest: DigestFunction): boolean {
+  return asBuffer(record).includes(fingerprintOf(revision, digest), fingerprintsAt);
+}
+
+/** The records that a write batch changes. */
+export class StemmedRevisionRecords {
+  readonly #source: RecordSource;
+  readonly #changed = new Map<string, { readonly key: Uint8Array; readonly parts: Uint8Array[] }>();
+
+  constructor(source: RecordSource) {
+    this.#source = source;
+  }
+
+  add({ id, reached, revision }: OutgrownLeaf): void {
+    const { digest, keys } = this.#source;
+    const number = recordNumberOf(revision);
+    const name = `${number} ${id}`;
+    if (!this.#changed.has(name)) {
+      const before = readRecord(this.#source, id, number) ?? emptyRecord(reached);
+      this.#changed.set(name, { key: keys.stemmed(id, number), parts: [before] });
+    }
+    this.#changed.get(name)!.parts.push(fingerprintOf(revision, digest));
+  }
+
+  has(leaf: OutgrownLeaf): boolean {
+    const changed = this.#changed.get(`${recordNumberOf(leaf.revision)} ${leaf.id}`);
+    if (changed === undefined) return wasStemmed(this.#source, leaf);
+    return isProofOf(Buffer.concat(changed.parts), leaf, this.#source.digest);
+  }
+
+  finish(operations: StoreOperation[], nowMs: number): void {
+    for (const { key, parts } of this.#changed.values()) {
+      const value = Buffer.concat(parts);
+      writeUint48BE(value, 0, Math.floor(nowMs));
+      operations.push({ kind: 'put', key, value });
+    }
+  }
+}
+
+function isProofOf(record: Uint8Array | undefined, { reached, revision }: OutgrownLeaf, digest: DigestFunction) {
+  if (record === undefined || reached <= generationOf(revision)) return false;
+  return reached >= asBuffer(record).readDoubleBE(generationAt) && stemmedRecordHas(record, revision, digest);
+}
+
+function readRecord({ keys, store }: RecordSource, id: string, number: number): Uint8Array | undefined {
+  return readUnlessDamaged(() => store.get(keys.stemmed(id, number)));
+}
+
+function emptyRecord(generation: number): Uint8Array {
+  const record = Buffer.alloc(fingerprintsAt);
+  record.writeDoubleBE(generation, generationAt);
+  return record;
+}
+
+function recordNumberOf(revision: RevisionId): number {
+  return Math.floor(generationOf(revision) / generationsPerRecord);
+}
+
+/** Some digits of a revision's id are flags or keys, and other systems have other ids, so the id is hashed again. */
+function fingerprintOf(revision: RevisionId, digest: DigestFunction): Buffer {
+  return Buffer.from(digest(Buffer.from(revision)).slice(0, 2 * fingerprintBytes), 'hex');
+}
