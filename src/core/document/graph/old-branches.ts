@@ -11,7 +11,7 @@
  * Below the horizon, only the paths that CouchDB would keep are left: those from real leaves, along tree parents. They keep
  * their ids alone. With a content, A would pass for the base of X if X came back, and X for an edit that nobody has seen.
  *
- * A replica that was away for longer brings a forgotten side back as a conflict, as it does with a stemmed ancestor.
+ * A client that was away for longer may bring a forgotten side back as a conflict, as it does with a stemmed ancestor.
  */
 
 import { generationOf } from './revision.ts';
