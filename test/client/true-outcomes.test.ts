@@ -108,7 +108,11 @@ describe.each([0, 1])('at node %i of a single-leader database', (at) => {
     ['transact', 'purge', 0],
   ] as const)('%s does not count again after a %s has hidden its first attempt', async (call, event, n) => {
     const { clientWith, others } = await interrupted(cluster.nodes[at]!, {}, true);
-    await expect(counts[call](clientWith([event]))).rejects.toMatchObject({ status: 409, writeOutcome: 'unknown' });
+    await expect(counts[call](clientWith([event]))).rejects.toMatchObject({
+      status: 409,
+      writeOutcome: 'unknown',
+      message: expect.stringContaining('may have happened'),
+    });
     expect(await read(others)).toMatchObject({ n });
   });
 

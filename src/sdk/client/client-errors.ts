@@ -28,7 +28,10 @@ export class RequestError extends TercetError {
   readonly subcode: ErrorSubcode | undefined;
 
   constructor(status: number, error: string, reason: string, writeOutcome: FailedWriteOutcome, subcode?: ErrorSubcode) {
-    super(`${status} ${error}: ${reason}`);
+    // Readers take a conflict for a write that did not happen.
+    const doubt =
+      error === 'conflict' && writeOutcome === 'unknown' ? ' The write may have happened all the same.' : '';
+    super(`${status} ${error}: ${reason}${doubt}`);
     this.name = 'RequestError';
     this.status = status;
     this.error = error;
