@@ -15,6 +15,7 @@ import {
   isLeafRevision,
   type RevisionGraph,
   type RevisionGraphNode,
+  shortenLinearGraph,
 } from './revision-graph.ts';
 
 /** Keeps the nearest `limit` revisions of every leaf, including itself. All leaves stay. */
@@ -25,8 +26,7 @@ export function stemRevisionGraph(graph: RevisionGraph, limit: number): Revision
   // Each step back lowers the generation, so a graph with few generations has no revision that is far away.
   const oldest = graph.nodes.at(-1)!;
   if (generationOf(newest.revision) - generationOf(oldest.revision) < limit) return graph;
-  if (graph.leaves.length === 1 && countMergedParents(graph) === 0)
-    return { nodes: graph.nodes.slice(0, limit), leaves: graph.leaves };
+  if (graph.leaves.length === 1 && countMergedParents(graph) === 0) return shortenLinearGraph(graph, limit);
   // The distance to the nearest leaf, counted from 0. Children come before their parents, so one pass is enough.
   const { nodes } = graph;
   const distances = new Uint32Array(nodes.length);

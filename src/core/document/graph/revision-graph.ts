@@ -88,6 +88,13 @@ export function countMergedParents(graph: RevisionGraph): number {
   return count;
 }
 
+/** The newest revisions of a graph with one leaf and no merge. */
+export function shortenLinearGraph({ leaves, nodes }: RevisionGraph, length: number): RevisionGraph {
+  const shorter = { nodes: nodes.slice(0, length), leaves };
+  mergedParentCounts.set(shorter, 0);
+  return shorter;
+}
+
 function countMergedParentsOf(nodes: readonly RevisionGraphNode[]): number {
   return nodes.reduce((sum, { parents }) => sum + Math.max(0, parents.length - 1), 0);
 }
