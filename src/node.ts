@@ -26,6 +26,7 @@ import { PullFromPeersProgress } from './replication/cluster/copy-progress-track
 import { MemberReleases } from './replication/cluster/member-releases.ts';
 import { NodeRemovalDriver } from './replication/cluster/node-removal-driver.ts';
 import { openClusterRaftLog } from './replication/cluster/open-cluster-log.ts';
+import { serveOutgrownLeaves } from './replication/cluster/outgrown-leaves.ts';
 import { addReadinessGuardsToWrites } from './replication/cluster/readiness/guarded-writes.ts';
 import { EmptyNodeBootstrapper } from './replication/cluster/readiness/node-bootstrapper.ts';
 import { openReadinessStageTracker } from './replication/cluster/readiness/stage-tracker.ts';
@@ -101,8 +102,6 @@ export {
 } from './core/config/config.ts';
 export type { Database, Databases } from './server/wiring/embedded.ts';
 export { DataDirectoryError } from './storage/store/data-directory.ts';
-
-import { serveOutgrownLeaves } from './replication/cluster/outgrown-leaves.ts';
 
 /** A running node. */
 export interface TercetNode {

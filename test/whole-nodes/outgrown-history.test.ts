@@ -128,3 +128,37 @@ describe.each([[threeNodes], [['east', 'east', 'east', 'west']], [['east', 'west
       }));
   },
 );
+
+it('a leaderless purge removes the old leaf of an owner that has just returned', () =>
+  expectToHoldOn(threeNodes, async (world) => {
+    const { ask, expectEverywhere, heal, rev } = await outgrow(world, { strategy: 'leaderless' });
+    heal();
+    while ((await ask('POST /busy/_purge', { counter: [rev] })).status !== 201) await world.time.wait(5);
+    await expectEverywhere([]);
+  }));
+
+it('a document that is written anew after a purge stays, although other nodes end its first revision meanwhile', () =>
+  expectToHoldOn(threeNodes, async (world) => {
+    const { ask, expectEverywhere, first, heal, rev } = await outgrow(world, { strategy: 'multi-leader' });
+    await world.time.wait(5_000);
+    const healWriter = world.network.cut((from, to) => (from === 'n1.test') !== (to === 'n1.test'));
+    await ask('POST /busy/_purge', { counter: [rev] });
+    expect((await ask('PUT /busy/counter', { n: 0 })).json.rev).toBe(first);
+    heal();
+    await world.time.wait(30_000);
+    healWriter();
+    await expectEverywhere([counter(0)]);
+  }));
+
+it.each(['multi-leader', 'leaderless'])('a purge of the winner also removes an ended leaf: %s', (strategy) =>
+  expectToHoldOn(threeNodes, async (world) => {
+    const { ask, away, expectEverywhere, first, heal, rev } = await outgrow(world, { strategy });
+    heal();
+    await expectEverywhere([counter(12)]);
+    expect((await ask('POST /busy/_purge', { counter: [rev] })).json.purged).toEqual({ counter: [rev] });
+    await expectEverywhere([]);
+    expect((await ask(`GET /busy/counter?rev=${first}`, undefined, away)).status).toBe(404);
+    await ask('PUT /busy/counter?new_edits=false', { _rev: first, n: 0 });
+    await expectEverywhere([counter(0)]);
+  }),
+);

@@ -10,7 +10,10 @@
 import { failure } from '../../core/errors/errors.ts';
 import type { Database } from '../../storage/database/database.ts';
 import type { PurgeOutcome, ReplicatedPurge } from '../../storage/database/model.ts';
+import type { OutgrownLeaf } from '../../storage/database/storage/stemmed-revisions.ts';
 import { applyPurgePlan, type PurgeRequest, planPurge } from '../../storage/database/writing/purge.ts';
+import { purgeBeginsAbove } from '../../storage/database/writing/purge-fence.ts';
+import { addStemmedLeavesToPurges, findStemmedLeaves, requestLiveLeaves } from '../cluster/outgrown-leaves.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import { type PeerRequester, sendPeerRequest, trySendPeerRequest } from '../peers/typed-requests.ts';
 import {
@@ -72,7 +75,10 @@ export async function purgeOnAllReplicas(
     const plans = await round({ op: 'purge', identity, request: [], plan: part });
     // An owner before 0.5.0 gives a revision that is written again no later stamp, so the others must not drop it.
     const isUnderstood = plans.slice(0, 1 + others.length).every(({ planned }) => planned !== undefined);
-    const purges = isUnderstood ? joinPurges(plans.flatMap(({ planned = [] }) => planned)) : undefined;
+    const joined = joinPurges(plans.flatMap(({ planned = [] }) => planned));
+    const purges = isUnderstood
+      ? await withLeavesOfPeers(database, joined, { others, optional, transport })
+      : undefined;
     const responses = await round({ op: 'purge', identity, request: part, purges });
     for (const [id, revisions] of responses.flatMap(({ purged }) => purged)) {
       const requested = revisions.filter((revision) => request.get(id)?.includes(revision));
@@ -80,6 +86,32 @@ export async function purgeOnAllReplicas(
     }
   }
   return outcome;
+}
+
+/** A replica that is far behind has a leaf that no plan names. */
+async function withLeavesOfPeers(
+  database: Database,
+  purges: readonly ReplicatedPurge[],
+  { optional, others, transport }: Record<'optional' | 'others', readonly string[]> & { transport: PeerRequester },
+): Promise<readonly ReplicatedPurge[]> {
+  const ids = purges.flatMap((purge) => (purgeBeginsAbove(purge, 1) ? purge.id : []));
+  if (ids.length === 0) return purges;
+  // Earlier releases do not answer. An owner that has gone away fails the next round.
+  const answers = await Promise.all(
+    [...others, ...optional].map((peer) => requestLiveLeaves(transport, [peer], { database: database.name, ids })),
+  );
+  const leaves = new Map(ids.map((id) => [id, answers.flatMap((answer) => answer?.get(id) ?? [])]));
+  return addStemmedLeavesToPurges(database, purges, stemmedAt(database, others, transport), leaves).catch(
+    (cause: unknown) => {
+      if (!(cause instanceof PeerRequestError)) throw cause;
+      throw failure('write_outcome_unknown', `A replica went away during the purge (${cause.message}); purge again.`);
+    },
+  );
+}
+
+function stemmedAt(database: Database, peers: readonly string[], transport: PeerRequester) {
+  const { timeoutMs } = replicaControlPeerRequest;
+  return (leaves: readonly OutgrownLeaf[]) => findStemmedLeaves(database, leaves, { peers, timeoutMs, transport });
 }
 
 function union<Item>(some: readonly Item[], others: readonly Item[]): readonly Item[] {
@@ -134,7 +166,8 @@ export async function copyPurgesFromReplica(
     const response = await sendPeerRequest(transport, peer, replicaControlPeerRequest, message);
     const page = response.kind === 'purged' ? response.page : undefined;
     if (page === undefined) return;
-    await database.insertPurges(page.purges, { isCopy: true });
+    const purges = await addStemmedLeavesToPurges(database, page.purges, stemmedAt(database, [peer], transport));
+    await database.insertPurges(purges, { isCopy: true });
     cursors.set(database, (cursors.get(database) ?? new Map()).set(peer, page.through));
     hasMore = page.hasMore;
   }

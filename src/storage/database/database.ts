@@ -112,6 +112,7 @@ import type { RevisionWriteSettings } from './writing/apply-writes.ts';
 import { DatabaseBatchWriter } from './writing/batch-writer.ts';
 import { LocalStoreWritePath, type WriteBatchStorageContext } from './writing/local-store-write-path.ts';
 import { type DocumentPatch, PatchQueue } from './writing/patch-queue.ts';
+import { endsLeftAloneBy } from './writing/purge.ts';
 import type { MultiDocumentTransaction } from './writing/transaction.ts';
 import {
   type CommitReadyWriteBatch,
@@ -307,7 +308,12 @@ export class Database {
     request: ReadonlyMap<string, readonly string[]>,
     options: DatabaseWriteOptions = {},
   ): Promise<{ readonly purged: PurgeOutcome; readonly purgeSequence: string }> {
-    const purged = await this.gate.pass(() => this.#writePath.purge(request, options));
+    const withEnds = ([id, revisions]: [string, readonly string[]]) =>
+      [id, [...revisions, ...endsLeftAloneBy(this.leaves(id), revisions)]] as const;
+    const gone = await this.gate.pass(() => this.#writePath.purge(new Map(Array.from(request, withEnds)), options));
+    const purged = new Map(
+      Array.from(gone, ([id, all]) => [id, all.filter((each) => request.get(id)?.includes(each))]),
+    );
     return { purged, purgeSequence: this.#purgeToken() };
   }
 

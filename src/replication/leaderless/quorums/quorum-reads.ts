@@ -16,7 +16,7 @@ import {
   type DocumentReader,
 } from '../../../storage/database/reading/overlay-reads.ts';
 import { outgrownLeavesOf, tombstoneOfStemmedLeaf } from '../../../storage/database/storage/stemmed-revisions.ts';
-import { requestStemmedLeaves } from '../../cluster/outgrown-leaves.ts';
+import { findStemmedLeaves } from '../../cluster/outgrown-leaves.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerRequester } from '../../peers/typed-requests.ts';
 import type { QuorumReadResult } from '../../services/leaderless-services.ts';
@@ -88,15 +88,15 @@ async function withStemmedLeavesEnded(
 ): Promise<readonly RevisionWithHistory[]> {
   const outgrown = outgrownLeavesOf(id, leaves, database.revisionsLimit());
   if (outgrown.length === 0) return leaves;
-  const ask = async (node: string) => {
-    if (node === self) return outgrown.filter((leaf) => database.hasStemmed(leaf));
-    const request = { database: database.name, leaves: outgrown };
-    return requestStemmedLeaves(transport, node, request, settings.readTimeoutMs).catch((cause: unknown) => {
-      if (!(cause instanceof PeerRequestError)) throw cause;
-      throw failure('consistency_unavailable', `${node} has not told whether an old revision was replaced.`);
-    });
-  };
-  const stemmed = new Set((await Promise.all(from.map(ask))).flat().map(({ revision }) => revision));
+  const asked = { transport, peers: from.filter((node) => node !== self), timeoutMs: settings.readTimeoutMs };
+  const found = await findStemmedLeaves(database, outgrown, asked).catch((cause: unknown) => {
+    if (!(cause instanceof PeerRequestError)) throw cause;
+    throw failure(
+      'consistency_unavailable',
+      `A replica has not told whether an old revision was replaced: ${cause.message}`,
+    );
+  });
+  const stemmed = new Set(found.map(({ revision }) => revision));
   return leaves.map((leaf) => (stemmed.has(leaf.revision) ? tombstoneOfStemmedLeaf(leaf, digest) : leaf));
 }
 

@@ -7,6 +7,7 @@
  * Left out: purges, which leave no trace in the index. After a purge the whole database has to be sent.
  */
 
+import { keptBranchGenerationsMin } from '../../../core/document/graph/old-branches.ts';
 import { highestGenerationOf } from '../../../core/document/graph/revision-graph.ts';
 import { sha256Digest128 } from '../../../core/runtime/digest.ts';
 import { allDatabasesTenant, yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
@@ -152,7 +153,7 @@ async function* recordsOfDocument(
     if (versions !== undefined) yield recordOf(key, versions);
   }
   // The follower may lead its region when another region returns with an old leaf.
-  if (highestGenerationOf(graph.leaves) <= database.revisionsLimit()) return;
+  if (highestGenerationOf(graph.leaves) <= Math.min(database.revisionsLimit(), keptBranchGenerationsMin)) return;
   for await (const entries of snapshot.scan(keys.stemmedOf(id), { onLost: () => {} }))
     for (const { key, value } of entries) yield recordOf(key, value);
 }

@@ -6,13 +6,9 @@
  * its own copy of that revision may be older than the purge (database/writing/purge-fence.ts).
  */
 
-import type { RevisionId } from '../../../core/document/graph/revision.ts';
-import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import type { Database } from '../../../storage/database/database.ts';
-import type { ReplicatedPurge } from '../../../storage/database/model.ts';
-import { outgrownLeavesOf } from '../../../storage/database/storage/stemmed-revisions.ts';
-import { purgeBeginsAbove } from '../../../storage/database/writing/purge-fence.ts';
 import { readUnlessDamaged } from '../../../storage/store/damaged-values.ts';
+import { addStemmedLeavesToPurges } from '../../cluster/outgrown-leaves.ts';
 import type { RevisionsByDocumentId } from '../../replicator/replication-endpoint.ts';
 import type { MultiLeaderStreamResponse } from './codec.ts';
 import type { ChangeBatchApplyOptions } from './write-changes.ts';
@@ -38,32 +34,12 @@ export async function* copyPurges(options: ChangeBatchApplyOptions): AsyncIterab
     const page = await source.purges({ database, after });
     // A reader that begins with the feed has got none of the purged documents from this source.
     if (page.hasGap === true && batch.after > 0) options.onPurgesMissed?.();
-    await replica.insertPurges(await withStemmedLeaves(page, options), { isGathered });
+    const purges = await addStemmedLeavesToPurges(replica, page.purges, (leaves) =>
+      source.stemmed(replica.name, leaves),
+    );
+    await replica.insertPurges(purges, { isGathered });
     const differences = replica.revisionsDifference(new Map(page.leaves));
     if (differences.size > 0) yield new Map([...differences].map(([id, { missing }]) => [id, missing]));
     [after, hasMore] = [page.through, page.hasMore];
   }
-}
-
-/** A purge names only the ancestors that its replica had not stemmed. The completed purge goes on to all replicas. */
-async function withStemmedLeaves(
-  page: MultiLeaderStreamResponse<'streamPurges'>,
-  { replica, source }: ChangeBatchApplyOptions,
-) {
-  const leavesAtSource = new Map(page.leaves);
-  const completed: ReplicatedPurge[] = [];
-  for (const purge of page.purges) {
-    await yieldIfTimeSliceOver(`database:${replica.name}`);
-    const { id, revisions } = purge;
-    const remaining = leavesAtSource.get(id)?.map((revision) => ({ revision: revision as RevisionId })) ?? [];
-    const here = purgeBeginsAbove(purge, remaining) ? replica.leaves(id) : [];
-    const purged = revisions.map((revision) => ({ revision, deleted: true }));
-    const outgrown = outgrownLeavesOf(id, [...purged, ...here], replica.revisionsLimit());
-    const stemmed = await source.stemmed(
-      replica.name,
-      outgrown.filter((leaf) => purgeBeginsAbove(purge, [leaf])),
-    );
-    completed.push({ ...purge, ancestors: [...purge.ancestors, ...stemmed.map(({ revision }) => revision)] });
-  }
-  return completed;
 }

@@ -135,18 +135,26 @@ function withGuardedTombstones(ofDocument: readonly ReplicatedRevision[]): reado
 export function checkLoneTombstone(graph: RevisionGraph, arrival: ReplicatedRevision): TercetError | undefined {
   const { path, reliesOn } = arrival;
   if (reliesOn === undefined) return undefined;
-  const isAncestor = (revision: RevisionId) =>
-    path.ids[path.start - generationOf(revision)] === revisionDigestOf(revision);
+  const isAncestor = (revision: RevisionId) => isOnPath(path, revision);
   const lacksRevision = reliesOn.some((each) => !isAncestor(each) && !findRevisionGraphNode(graph, each));
   const endsLiveLeaf = () => graph.leaves.some(({ deleted, revision }) => !deleted && isAncestor(revision));
   const staysAlive = ({ deleted, revision }: RevisionGraphNode) => !deleted && !isAncestor(revision);
-  // A deletion stands for its parent.
-  const mayHaveSide = ({ deleted, revision }: RevisionGraphNode) =>
-    mayRelyOn(arrival, generationOf(revision) - Number(deleted)) &&
-    !looksLikeDerivedTombstone(revision) &&
-    !isAncestor(revision);
   const isLone = isEndOfSide(arrival)
-    ? lacksRevision || (!graph.leaves.some(mayHaveSide) && endsLiveLeaf())
+    ? lacksRevision || (!mayHaveEndedSide(graph, arrival) && endsLiveLeaf())
     : lacksRevision && !graph.leaves.some(staysAlive) && endsLiveLeaf();
   return isLone ? loneTombstoneError : undefined;
+}
+
+/** Whether the side that a derived tombstone ends may have gone into a leaf of the graph. A deletion stands for its parent. */
+export function mayHaveEndedSide({ leaves }: RevisionGraph, tombstone: ReplicatedRevision): boolean {
+  return leaves.some(
+    ({ deleted, revision }) =>
+      mayRelyOn(tombstone, generationOf(revision) - Number(deleted)) &&
+      !looksLikeDerivedTombstone(revision) &&
+      !isOnPath(tombstone.path, revision),
+  );
+}
+
+function isOnPath({ ids, start }: ReplicatedRevision['path'], revision: RevisionId): boolean {
+  return ids[start - generationOf(revision)] === revisionDigestOf(revision);
 }

@@ -6,13 +6,16 @@ import {
   collectBatches,
   documentEdit,
   openTestDatabases,
+  writeDocument,
   writtenRevisionOf,
 } from '../../../../test/support/memory-database.ts';
 import { TestClock } from '../../../../test/support/test-clock.ts';
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
+import { addStemmedLeavesToPurges } from '../../../replication/cluster/outgrown-leaves.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
 import type { Database } from '../database.ts';
 import { toRevisionWithHistory } from '../reading/full-revisions.ts';
+import type { OutgrownLeaf } from './stemmed-revisions.ts';
 import { stemmedRecordAgeMsMin } from './stemmed-sweep.ts';
 
 const liveLeavesOf = (replica: Database) => replica.leaves('a').flatMap((leaf) => (leaf.deleted ? [] : leaf.revision));
@@ -53,7 +56,7 @@ async function openReplicas(revisionsLimit: number) {
       clock.pass(afterMs);
       expect(await replica.compactor.compactFully()).toBe(true);
       const { keys, store } = replica.batchContext;
-      return (await collectBatches(store.scan(keys.range(databaseKeyKinds.stemmed)))).length;
+      return collectBatches(store.scan(keys.range(databaseKeyKinds.stemmed)));
     },
   };
 }
@@ -66,6 +69,7 @@ async function copy(from: Database, to: Database): Promise<void> {
   const leaves = from.readOpenRevisions('a', missing, { path: true });
   await to.insert(
     leaves.flatMap((leaf) => (leaf.kind === 'found' ? toRevisionWithHistory(leaf.document, undefined) : [])),
+    { isCopy: true },
   );
 }
 
@@ -104,14 +108,14 @@ it('a compaction keeps records while they are young, a node is silent, or a node
   await edit(writer, 1);
   await copy(writer, behind);
   await edit(writer, 90);
-  expect(await compact(writer, 1_000)).toBe(3);
+  expect(await compact(writer, 1_000)).toHaveLength(3);
   peers.areSilent = true;
-  expect(await compact(writer)).toBe(3);
+  expect(await compact(writer)).toHaveLength(3);
   peers.areSilent = false;
-  expect(await compact(writer)).toBe(1);
+  expect(await compact(writer)).toHaveLength(1);
   await copy(behind, writer);
   await copy(writer, behind);
-  expect(await compact(writer)).toBe(0);
+  expect(await compact(writer)).toHaveLength(0);
 });
 
 it('a revision that returns after a purge stays beside a new history', async () => {
@@ -125,3 +129,40 @@ it('a revision that returns after a purge stays beside a new history', async () 
   await copy(backup, writer);
   expect(liveLeavesOf(writer)).toContain(liveLeavesOf(backup)[0]);
 });
+
+it('a record has each revision once, although a sender with a longer history brings it again', async () => {
+  const { compact, edit, replicas } = await openReplicas(4);
+  const [sender, receiver] = replicas;
+  await sender.setRevisionsLimit(100);
+  for (let edits = 0; edits < 24; edits++) {
+    await edit(sender, 1);
+    await copy(sender, receiver);
+  }
+  expect((await compact(receiver, 0)).map(({ value }) => value.length)).toEqual([14 + 20 * 8]);
+});
+
+it('a revision that is written anew after a purge stays, in any order of copies', () =>
+  fc.assert(
+    fc.asyncProperty(fc.array(fc.tuple(at, at), { maxLength: 8 }), async (copies) => {
+      const { edit, replicas } = await openReplicas(4);
+      const [writer, near, away] = replicas;
+      const first = await writeDocument(writer, 'a', {});
+      await copy(writer, away);
+      for (let edits = 0; edits < 4; edits++) {
+        await edit(writer, 3);
+        await copy(writer, near);
+      }
+      await writer.purge(new Map([['a', liveLeavesOf(writer)]]));
+      expect(await writeDocument(writer, 'a', {})).toBe(first);
+      const pull = async (from: Database, to: Database) => {
+        const findStemmed = async (leaves: readonly OutgrownLeaf[]) => leaves.filter((leaf) => from.hasStemmed(leaf));
+        await to.insertPurges(await addStemmedLeavesToPurges(to, from.replicatedPurges(undefined).purges, findStemmed));
+        await copy(from, to);
+      };
+      for (const [from, to] of copies) await pull(replicas[from]!, replicas[to]!);
+      for (let round = 0; round < 3; round++)
+        for (const from of replicas) for (const to of replicas) await pull(from, to);
+      expect(replicas.map(liveLeavesOf)).toEqual([[first], [first], [first]]);
+    }),
+    { numRuns: 100, seed: 1 },
+  ));

@@ -7,7 +7,7 @@
  *
  * Write batches add to the records, and compaction deletes them. A record covers 32 generations of one document:
  *
- *     u48 time of its last change · f64 generation of the document at its first · 8 bytes for each revision
+ *     u48 time of its last change · f64 highest generation of the document until then · 8 bytes for each revision
  *
  * 1. A recorded revision has a descendant. A lost record costs a conflict, and never an edit.
  * 2. A record counts only for a history that has reached its generation. After a purge, the same revision may be a new write.
@@ -83,51 +83,46 @@ export function stemmedRecordHas(record: Uint8Array, revision: RevisionId, diges
 /** The records that a write batch changes. */
 export class StemmedRevisionRecords {
   readonly #source: RecordSource;
-  readonly #changed = new Map<string, { readonly key: Uint8Array; readonly parts: Uint8Array[] }>();
+  readonly #changed = new Map<string, { readonly id: string; readonly number: number; readonly value: Buffer }>();
 
   constructor(source: RecordSource) {
     this.#source = source;
   }
 
   add({ id, reached, revision }: OutgrownLeaf): void {
-    const { digest, keys } = this.#source;
     const number = recordNumberOf(revision);
-    const name = `${number} ${id}`;
-    if (!this.#changed.has(name)) {
-      const before = readRecord(this.#source, id, number) ?? emptyRecord(reached);
-      this.#changed.set(name, { key: keys.stemmed(id, number), parts: [before] });
-    }
-    this.#changed.get(name)!.parts.push(fingerprintOf(revision, digest));
+    const before = asBuffer(this.#read(id, number) ?? new Uint8Array(fingerprintsAt));
+    const fingerprint = fingerprintOf(revision, this.#source.digest);
+    // A sender with a longer history brings the same ancestors with each revision.
+    if (before.includes(fingerprint, fingerprintsAt)) return;
+    const value = Buffer.concat([before, fingerprint]);
+    value.writeDoubleBE(Math.max(reached, before.readDoubleBE(generationAt)), generationAt);
+    this.#changed.set(`${number} ${id}`, { id, number, value });
   }
 
   has(leaf: OutgrownLeaf): boolean {
-    const changed = this.#changed.get(`${recordNumberOf(leaf.revision)} ${leaf.id}`);
-    if (changed === undefined) return wasStemmed(this.#source, leaf);
-    return isProofOf(Buffer.concat(changed.parts), leaf, this.#source.digest);
+    return isProofOf(this.#read(leaf.id, recordNumberOf(leaf.revision)), leaf, this.#source.digest);
   }
 
   finish(operations: StoreOperation[], nowMs: number): void {
-    for (const { key, parts } of this.#changed.values()) {
-      const value = Buffer.concat(parts);
+    for (const { id, number, value } of this.#changed.values()) {
       writeUint48BE(value, 0, Math.floor(nowMs));
-      operations.push({ kind: 'put', key, value });
+      operations.push({ kind: 'put', key: this.#source.keys.stemmed(id, number), value });
     }
+  }
+
+  #read(id: string, number: number): Uint8Array | undefined {
+    return this.#changed.get(`${number} ${id}`)?.value ?? readRecord(this.#source, id, number);
   }
 }
 
 function isProofOf(record: Uint8Array | undefined, { reached, revision }: OutgrownLeaf, digest: DigestFunction) {
-  if (record === undefined || reached <= generationOf(revision)) return false;
+  if (record === undefined) return false;
   return reached >= asBuffer(record).readDoubleBE(generationAt) && stemmedRecordHas(record, revision, digest);
 }
 
 function readRecord({ keys, store }: RecordSource, id: string, number: number): Uint8Array | undefined {
   return readUnlessDamaged(() => store.get(keys.stemmed(id, number)));
-}
-
-function emptyRecord(generation: number): Uint8Array {
-  const record = Buffer.alloc(fingerprintsAt);
-  record.writeDoubleBE(generation, generationAt);
-  return record;
 }
 
 function recordNumberOf(revision: RevisionId): number {

@@ -68,7 +68,7 @@ import {
   resolveAttachmentStubs,
   wouldRecogniseRepetition,
 } from './edited-revision.ts';
-import { isCoveredByPurge } from './purge-fence.ts';
+import { endsSideOfPurgedHistory, isCoveredByPurge } from './purge-fence.ts';
 import { fencedWriteError, hasRetryFence } from './retry-fence.ts';
 import {
   deleteRemovedRevisionBodies,
@@ -157,7 +157,7 @@ export function applyDocumentEdit(batch: WriteBatch, edit: DocumentEdit, setting
   const record = { attachments: stubs, body, stamp };
   const author = { digest: settings.digest, isRepeatable: isRepeatableEdit(batch, edit), follows: edit.follows };
   const fieldVersions = fieldVersionsForNewEdit(batch, { head, graph: grown.graph, revision, record }, author);
-  storeNewRevision(batch, edit.id, head, grown.graph, { revision, record, fieldVersions }, settings);
+  storeNewRevision(batch, edit.id, head, grown.graph, { revision, record, fieldVersions, isOfClient: true }, settings);
   resolveSiblingsInBatch(batch, edit.id, settings);
   return { kind: 'written', id: edit.id, revision };
 }
@@ -193,7 +193,8 @@ export function applyReplicatedRevision(
   if (isLocal(id)) return failed(id, localIsNoDocument());
   if (!hasValidParentsAndStamp(arrival)) return failed(id, failure('bad_request', 'Malformed parents or stamp.'));
   if (arrival.stamp !== undefined) batch.seeStamp(arrival.stamp);
-  if (!settings.isEntry && !settings.isOfClient && isCoveredByPurge(batch, id, arrival)) return taken(arrival);
+  const isCopy = !settings.isEntry && !settings.isOfClient;
+  if (isCopy && isCoveredByPurge(batch, id, arrival)) return taken(arrival);
   const present = readDocumentHeadForReplication(batch, id);
   if (present instanceof TercetError) return failed(id, present);
   const head =
@@ -201,6 +202,7 @@ export function applyReplicatedRevision(
   if (head !== undefined && isKnownRevision(head, revision)) return applyKnownRevision(batch, head, arrival, settings);
   const outdated = settings.isOfClient ? checkOutdatedCopy(batch, present, arrival) : undefined;
   if (outdated !== undefined) return failed(id, outdated);
+  if (isCopy && endsSideOfPurgedHistory(batch, head, arrival)) return taken(arrival);
   const end = endOfStemmedArrival(batch, arrival, settings);
   if (end === undefined) return applyNewRevision(batch, head, arrival, settings);
   const ended = applyReplicatedRevision(batch, end, settings);
@@ -511,7 +513,14 @@ function joinIntoGraph(
     return tooLong;
   }
   const fieldVersions = fieldVersionsForIncomingRevision(batch, { head, graph, revision, record }, arrival, settings);
-  storeNewRevision(batch, id, head, graph, { revision, record, fieldVersions }, settings);
+  storeNewRevision(
+    batch,
+    id,
+    head,
+    graph,
+    { revision, record, fieldVersions, isOfClient: settings.isOfClient },
+    settings,
+  );
   return undefined;
 }
 

@@ -13,12 +13,13 @@
  * So purges and revisions may reach a replica in any order.
  */
 
-import type { RevisionId } from '../../../core/document/graph/revision.ts';
-import { generationOf } from '../../../core/document/graph/revision.ts';
-import { highestGenerationOf } from '../../../core/document/graph/revision-graph.ts';
+import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
+import { emptyRevisionGraph, highestGenerationOf } from '../../../core/document/graph/revision-graph.ts';
 import { encodeHlcStampAuthor, type HlcStamp, parseHlcStampAuthor } from '../../../core/document/hlc-stamp.ts';
-import type { ReplicatedPurge } from '../model.ts';
+import { isEndOfSide, mayHaveEndedSide } from '../admission/ends-of-sides.ts';
+import type { ReplicatedPurge, ReplicatedRevision } from '../model.ts';
 import { type PurgeFence, purgeRetentionMs } from '../storage/purge-records.ts';
+import type { DocumentHead } from '../storage/records.ts';
 import type { WriteBatch } from './write-batch.ts';
 
 interface StampedRevision {
@@ -36,15 +37,12 @@ export function purgeCovers(purge: Omit<ReplicatedPurge, 'id'>, { revision, stam
 }
 
 /**
- * Whether the history that a purge names begins above all these leaves. They may then be its stemmed ancestors, which a replica
- * that still has one adds to the purge later (multi-leader/stream/copy-purges.ts).
+ * Whether the history that a purge names begins above a generation. A revision there may be its stemmed ancestor, which a replica
+ * that still has it adds to the purge later (cluster/outgrown-leaves.ts).
  */
-export function purgeBeginsAbove(
-  { ancestors }: Omit<ReplicatedPurge, 'id'>,
-  leaves: readonly StampedRevision[],
-): boolean {
-  const [generations, highest] = [new Set(ancestors.map(generationOf)), highestGenerationOf(leaves)];
-  return [...generations].some((each) => each > highest && !generations.has(each - 1));
+export function purgeBeginsAbove({ ancestors }: Omit<ReplicatedPurge, 'id'>, generation: number): boolean {
+  const generations = new Set(ancestors.map(generationOf));
+  return [...generations].some((each) => each > generation && !generations.has(each - 1));
 }
 
 function precedesPurge(stamp: HlcStamp | undefined, purge: Omit<ReplicatedPurge, 'id'>): boolean {
@@ -57,8 +55,24 @@ export function isCoveredByPurge(batch: WriteBatch, id: string, stamped: Stamped
 }
 
 /**
+ * Whether a replica that had not heard of a purge has ended a stemmed ancestor of the purged revisions. The same revision may be a new
+ * write by now, and no leaf here could take its place.
+ */
+export function endsSideOfPurgedHistory(
+  batch: WriteBatch,
+  head: DocumentHead | undefined,
+  arrival: ReplicatedRevision,
+): boolean {
+  if (!isEndOfSide(arrival)) return false;
+  const isBehindPurge = batch
+    .purgeFencesOf(arrival.id)
+    .some((fence) => purgeBeginsAbove(fence, arrival.path.start - 1));
+  return isBehindPurge && !mayHaveEndedSide(head?.graph ?? emptyRevisionGraph, arrival);
+}
+
+/**
  * The stamp with which a revision is stored (rule 2).
- * @param leaves those of the document, if a client brings the revision. No purge must cover it later either
+ * @param leaves those of the document, if a client makes or brings the revision. No purge must cover it later either
  */
 export function stampAfterPurges(
   batch: WriteBatch,
@@ -67,7 +81,7 @@ export function stampAfterPurges(
   leaves?: readonly StampedRevision[],
 ): HlcStamp | undefined {
   const mayName = (fence: PurgeFence) =>
-    purgeNames(fence, stamped.revision) || (leaves && purgeBeginsAbove(fence, leaves));
+    purgeNames(fence, stamped.revision) || (leaves && purgeBeginsAbove(fence, highestGenerationOf(leaves)));
   const covering = batch.purgeFencesOf(id).filter((fence) => precedesPurge(stamped.stamp, fence) && mayName(fence));
   if (covering.length === 0) return stamped.stamp;
   const ms = covering.reduce((latest, { timeMs }) => Math.max(latest, timeMs + 1), batch.latestTimeMs);

@@ -8,8 +8,12 @@
 
 import { flagRevisionBodiesCompacted, purgeLeafRevisions } from '../../../core/document/graph/graph-trimming.ts';
 import { type DigestFunction, parseRevision, type RevisionId } from '../../../core/document/graph/revision.ts';
-import { isLeafRevision, type RevisionGraph } from '../../../core/document/graph/revision-graph.ts';
-import { revisionTreeLeavesOf } from '../../../core/document/graph/tree-projection.ts';
+import {
+  isLeafRevision,
+  type RevisionGraph,
+  type RevisionGraphNode,
+} from '../../../core/document/graph/revision-graph.ts';
+import { looksLikeDerivedTombstone, revisionTreeLeavesOf } from '../../../core/document/graph/tree-projection.ts';
 import { TercetError } from '../../../core/errors/errors.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import type { PurgeOutcome, ReplicatedPurge } from '../model.ts';
@@ -80,11 +84,30 @@ function planReplicated(batch: WriteBatch, arrived: readonly ReplicatedPurge[], 
       .map(({ revision }) => revision)
       .filter((revision) => purgeCovers(purge, { revision, stamp: stampOf(batch, head, revision) }));
     if (covered.length === 0) return purge;
-    const leaves = [...new Set([...(request.get(id) ?? []), ...covered])];
+    const named = [...new Set([...(request.get(id) ?? []), ...covered])];
+    const ends = endsLeftAloneBy(head.graph.leaves, named);
+    const leaves = [...named, ...ends];
     request.set(id, leaves);
-    return { ...purge, ancestors: [...new Set([...purge.ancestors, ...ancestorsOnlyOf(head.graph, leaves, digest)])] };
+    return {
+      ...purge,
+      ancestors: [...new Set([...purge.ancestors, ...ends, ...ancestorsOnlyOf(head.graph, leaves, digest)])],
+    };
   };
   return { request, purges: arrived.filter((purge) => !isRecorded(batch, purge)).map(complete) };
+}
+
+/**
+ * The derived tombstones that would be all that a purge leaves of a document. They go too, because nobody sees them as sides,
+ * and they would keep the contents of their branches, and hide a revision that is written again.
+ */
+export function endsLeftAloneBy(
+  leaves: readonly RevisionGraphNode[],
+  purged: readonly string[],
+): readonly RevisionId[] {
+  const named = new Set(purged);
+  const isEnd = ({ deleted, revision }: RevisionGraphNode) => deleted && looksLikeDerivedTombstone(revision);
+  const left = leaves.filter(({ revision }) => !named.has(revision));
+  return left.every(isEnd) && !leaves.every(isEnd) ? left.map(({ revision }) => revision) : [];
 }
 
 /** Returns the revisions of the request that were here and are gone. */

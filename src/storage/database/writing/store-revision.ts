@@ -28,11 +28,14 @@ import { revisionRecordBytes } from '../storage/batch-garbage.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
 import { stampAfterPurges } from './purge-fence.ts';
 import type { WriteBatch } from './write-batch.ts';
+import { writeCostWeights } from './write-batch-cost.ts';
 
 interface NewRevision {
   readonly revision: RevisionId;
   readonly record: RevisionBodyRecord;
   readonly fieldVersions?: string | undefined;
+  /** A client has made or brought the revision, so it is no copy of another replica. */
+  readonly isOfClient?: boolean | undefined;
 }
 
 export function storeNewRevision(
@@ -41,13 +44,13 @@ export function storeNewRevision(
   head: DocumentHead | undefined,
   grown: RevisionGraph,
   made: NewRevision,
-  settings: { readonly revisionsLimit: number; readonly forgetsBranches?: boolean; readonly isOfClient?: boolean },
+  settings: { readonly revisionsLimit: number; readonly forgetsBranches?: boolean },
 ): void {
   const stamp = stampAfterPurges(
     batch,
     id,
     { revision: made.revision, stamp: made.record.stamp },
-    settings.isOfClient ? grown.leaves : undefined,
+    made.isOfClient ? grown.leaves : undefined,
   );
   const added = stamp === made.record.stamp ? made : { ...made, record: { ...made.record, stamp } };
   // A path can be longer than the limit only when the graph has more nodes than the limit.
@@ -106,6 +109,7 @@ export function recordStemmedRevisions(
   stemmed: readonly RevisionGraphNode[],
 ): void {
   if (batch.isSingleLeader) return;
+  batch.spend(stemmed.length * writeCostWeights.stemmedRevision);
   const reached = highestGenerationOf(graph.leaves);
   for (const { deleted, revision } of stemmed) if (!deleted) batch.stemmed.add({ id, revision, reached });
 }

@@ -35,6 +35,8 @@ export const writeCostWeights = {
   passedRevision: 1 / 12,
   /** A revision of a graph whose leaves have to be found anew. */
   comparedRevision: 1 / 2,
+  /** A revision that gets a fingerprint as it leaves its graph. */
+  stemmedRevision: 4,
 } as const;
 
 export function writeCostOfDocument(content: DocumentEdit | RevisionBodyRecord | undefined): number {
