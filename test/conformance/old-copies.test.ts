@@ -172,6 +172,18 @@ describe.each(replicationStrategyNames)('in a %s database', (strategy) => {
     await expectIds(name, ['a']);
   });
 
+  it('PouchDB brings no purged document back under a low `_revs_limit`', async () => {
+    const name = await create(strategy);
+    const { local, push } = openPouch(name);
+    await ok(`PUT /${name}/_revs_limit`, 4);
+    await local.put({ _id: 'a', n: 0 });
+    await push(0);
+    for (let n = 0; n < 8; n++) await ok(`PATCH /${name}/a`, { increment: { n: 1 } });
+    await purge(name, 'a');
+    await expectIds(name, []);
+    expect(await push(0)).toEqual(['a']);
+  });
+
   it('a server admin writes a purged revision back', async () => {
     const name = await create(strategy);
     await ok(`PUT /${name}/a`, {});

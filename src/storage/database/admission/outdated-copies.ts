@@ -48,20 +48,29 @@ export function checkOutdatedCopy(
   const fences = isWrittenBack ? [] : batch.purgeFencesOf(id).filter(({ timeMs }) => (from?.madeMs ?? 0) <= timeMs);
   if (fences.some((fence) => purgeNames(fence, revision))) return failure('forbidden', purgedReason);
   if (arrival.deleted) return undefined;
-  if (fences.some((fence) => isBehindPurge(fence, head, arrival))) return failure('forbidden', behindPurgeReason);
+  const isBehind = head
+    ? fences.some((fence) => isBehindPurge(fence, head, arrival))
+    : isInStemmedHistory(fences, arrival);
+  if (isBehind) return failure('forbidden', behindPurgeReason);
   return isBehindDeletion(head, arrival) ? failure('forbidden', behindDeletionReason) : undefined;
+}
+
+/** The purges of a whole document name each of its generations that was not stemmed. */
+function isInStemmedHistory(fences: readonly PurgeFence[], { path }: ReplicatedRevision): boolean {
+  const generations = fences.flatMap(({ ancestors, revisions }) => [...revisions, ...ancestors].map(generationOf));
+  return !generations.includes(path.start) && generations.some((generation) => generation > path.start);
 }
 
 function isBehindPurge(
   { ancestors, revisions }: PurgeFence,
-  head: DocumentHead | undefined,
+  head: DocumentHead,
   { path }: ReplicatedRevision,
 ): boolean {
   const distances = [...revisions, ...ancestors].map((revision) => generationOf(revision) - path.start);
   return (
     distances.every((distance) => distance > 0) &&
     distances.some((distance) => distance >= generationsBehindMin) &&
-    (head === undefined || knownNodesOf(head, path).length === 0)
+    knownNodesOf(head, path).length === 0
   );
 }
 
