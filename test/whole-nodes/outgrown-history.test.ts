@@ -2,6 +2,7 @@
 
 import { describe, expect, it } from 'vitest';
 import { expectToHoldOn } from './expect-to-hold.ts';
+import { findRemains } from './remains.ts';
 import { credentialsOf, type World } from './world.ts';
 
 const threeNodes = Array(3).fill(undefined);
@@ -85,8 +86,8 @@ describe.each(replications)('%j', (replication) => {
 
 it.each([
   [{ strategy: 'multi-leader' }, 'consistency=session'],
-  [{ strategy: 'leaderless', read_repair: 'off' }, 'r=2'],
-  [{ strategy: 'leaderless', read_repair: 'blocking' }, 'r=2'],
+  [{ strategy: 'leaderless', read_repair: 'off', anti_entropy: false }, 'r=2'],
+  [{ strategy: 'leaderless', read_repair: 'blocking', anti_entropy: false }, 'r=2'],
 ])('under %j, the first read with %s at the returned node shows the deletion', (replication, level) =>
   expectToHoldOn(threeNodes, async (world) => {
     const { away, heal, rev } = await outgrow(world, replication);
@@ -95,12 +96,16 @@ it.each([
     const url = `${world.cluster.members[0]!.url}/busy/counter?rev=${rev}`;
     const deleted = await fetch(url, { method: 'DELETE', headers: { authorization } });
     const headers = { authorization, 'tercet-after': deleted.headers.get('tercet-position')! };
+    // The other nodes cannot pull the old leaf yet, and so cannot end it.
+    const dialOnTime = ['n1.test', 'n2.test'].map((host) => world.network.delayDials(host, 2_000));
+    await world.time.wait(5_000);
     heal();
     for (let read = 0; read < 300; read++) {
       const answer = await fetch(`${away.url}/busy/counter?${level}`, { headers });
       expect([404, 503], await answer.text()).toContain(answer.status);
     }
     expect((await fetch(`${away.url}/busy/counter?${level}`, { headers })).status).toBe(404);
+    for (const undo of dialOnTime) undo();
   }),
 );
 
@@ -162,3 +167,17 @@ it.each(['multi-leader', 'leaderless'])('a purge of the winner also removes an e
     await expectEverywhere([counter(0)]);
   }),
 );
+
+it('a compaction deletes the records of stemmed revisions once the node is back', () =>
+  expectToHoldOn(threeNodes, async (world) => {
+    const { ask, expectEverywhere, heal } = await outgrow(world, { strategy: 'multi-leader' });
+    const places = async () => (await findRemains(world, ['counter'])).map(({ place }) => place);
+    expect(await places()).toContain('DS');
+    heal();
+    await expectEverywhere([counter(12)]);
+    world.time.jump(3_600_000);
+    await world.time.wait(15_000);
+    await ask('POST /busy/_compact', {});
+    await world.time.wait(15_000);
+    expect(await places()).not.toContain('DS');
+  }));

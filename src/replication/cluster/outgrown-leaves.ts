@@ -4,14 +4,12 @@
  * Nodes up to release 0.5.0 refuse both.
  */
 
-import type { RevisionId } from '../../core/document/graph/revision.ts';
-import { generationOf } from '../../core/document/graph/revision.ts';
+import { generationOf, type RevisionId } from '../../core/document/graph/revision.ts';
 import { allDatabasesTenant, mapInTimeSlices } from '../../core/runtime/time-slices.ts';
 import type { Database } from '../../storage/database/database.ts';
 import type { Databases } from '../../storage/database/databases.ts';
 import type { ReplicatedPurge } from '../../storage/database/model.ts';
-import type { OutgrownLeaf } from '../../storage/database/storage/stemmed-revisions.ts';
-import { outgrownLeavesOf } from '../../storage/database/storage/stemmed-revisions.ts';
+import { type OutgrownLeaf, outgrownLeavesOf } from '../../storage/database/storage/stemmed-revisions.ts';
 import type { PeerLeavesFetcher } from '../../storage/database/storage/stemmed-sweep.ts';
 import { purgeBeginsAbove } from '../../storage/database/writing/purge-fence.ts';
 import type { PeerInbox } from '../peers/inbox.ts';
@@ -128,15 +126,9 @@ export function serveOutgrownLeaves({ databases, inbox, peers, transport }: Outg
     const areStemmed = await mapInTimeSlices(allDatabasesTenant, leaves, (leaf) => find(database)?.hasStemmed(leaf));
     return { leaves: leaves.filter((_, at) => areStemmed[at]) };
   });
-  inbox.handleRequest(liveLeavesPeerRequest, async (_, { database, ids }) => ({
-    leaves: await mapInTimeSlices(
-      allDatabasesTenant,
-      ids,
-      (id) =>
-        find(database)
-          ?.leaves(id)
-          .flatMap((leaf) => (leaf.deleted ? [] : leaf.revision)) ?? [],
-    ),
-  }));
+  inbox.handleRequest(liveLeavesPeerRequest, async (_, { database, ids }) => {
+    const all = await mapInTimeSlices(allDatabasesTenant, ids, (id) => find(database)?.leaves(id) ?? []);
+    return { leaves: all.map((leaves) => leaves.flatMap((leaf) => (leaf.deleted ? [] : leaf.revision))) };
+  });
   return (database, ids) => requestLiveLeaves(transport, peers(), { database, ids });
 }

@@ -346,6 +346,7 @@ function normalizedNode(
   return { revision, parents, deleted, stored };
 }
 
-export function highestGenerationOf(leaves: readonly Pick<RevisionGraphNode, 'revision'>[]): number {
-  return leaves.reduce((highest, { revision }) => Math.max(highest, generationOf(revision)), 0);
+export function highestGenerationOf(graph: RevisionGraph): number {
+  const newest = revisionNodesOf(graph).at(0);
+  return newest === undefined ? 0 : generationOf(newest.revision);
 }

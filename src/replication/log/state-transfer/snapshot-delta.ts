@@ -7,7 +7,6 @@
  * Left out: purges, which leave no trace in the index. After a purge the whole database has to be sent.
  */
 
-import { keptBranchGenerationsMin } from '../../../core/document/graph/old-branches.ts';
 import { highestGenerationOf } from '../../../core/document/graph/revision-graph.ts';
 import { sha256Digest128 } from '../../../core/runtime/digest.ts';
 import { allDatabasesTenant, yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
@@ -15,6 +14,7 @@ import type { Database } from '../../../storage/database/database.ts';
 import type { Databases } from '../../../storage/database/databases.ts';
 import type { DatabaseReplicationConfig } from '../../../storage/database/model.ts';
 import { decodeChangesFeedRecord, decodeDocumentHead } from '../../../storage/database/storage/records.ts';
+import { stemmableGenerationMax } from '../../../storage/database/storage/stemmed-revisions.ts';
 import { type DatabaseCounters, emptyDatabaseCounters } from '../../../storage/database/writing/write-batch.ts';
 import { readUnlessDamaged } from '../../../storage/store/damaged-values.ts';
 import {
@@ -153,7 +153,7 @@ async function* recordsOfDocument(
     if (versions !== undefined) yield recordOf(key, versions);
   }
   // The follower may lead its region when another region returns with an old leaf.
-  if (highestGenerationOf(graph.leaves) <= Math.min(database.revisionsLimit(), keptBranchGenerationsMin)) return;
+  if (stemmableGenerationMax(highestGenerationOf(graph), database.revisionsLimit()) < 1) return;
   for await (const entries of snapshot.scan(keys.stemmedOf(id), { onLost: () => {} }))
     for (const { key, value } of entries) yield recordOf(key, value);
 }

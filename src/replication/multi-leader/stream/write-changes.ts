@@ -13,11 +13,10 @@ import { forEachConcurrently } from '../../../core/runtime/bounded-concurrency.t
 import { mapInTimeSlices, runInTimeSlices } from '../../../core/runtime/time-slices.ts';
 import { FailedRevisions } from '../../../storage/database/admission/ends-of-sides.ts';
 import type { Database } from '../../../storage/database/database.ts';
-import type { RevsDiffResult } from '../../../storage/database/model.ts';
 import type { RevisionWithHistory } from '../../../storage/database/reading/full-revisions.ts';
 import {
-  isOutgrown,
   outgrownLeavesOf,
+  stemmableGenerationMax,
   tombstoneOfStemmedLeaf,
 } from '../../../storage/database/storage/stemmed-revisions.ts';
 import {
@@ -93,7 +92,7 @@ export async function applyChangeBatch(options: ChangeBatchApplyOptions): Promis
   }
   await forEachConcurrently(batch.rows, partsAtOnce, async (part) => {
     signal.throwIfAborted();
-    const { all, carried, missingById, outgrown } = await runInTimeSlices(
+    const { all, carried, missingById } = await runInTimeSlices(
       `database:${replica.name}`,
       compareLeaves(replica, part),
     );
@@ -106,46 +105,43 @@ export async function applyChangeBatch(options: ChangeBatchApplyOptions): Promis
     for (const refusal of refused) retryContext.onRefused(refusal);
     await write(documents);
     await fetch(new Map([...missingById].map(([id, missing]) => [id, [...missing]])));
-    if (outgrown.length > 0) await write(await fetchEndsOfStemmedLeaves(options, outgrown));
+    const ends = await fetchEndsOfStemmedLeaves(options, all);
+    if (ends.length > 0) await write(ends);
   });
   return counts;
 }
 
-/** The source would end these leaves when they reach it. But a session reads here as soon as the batch is committed. */
-async function fetchEndsOfStemmedLeaves(options: ChangeBatchApplyOptions, ids: readonly string[]) {
+/**
+ * The tombstones for leaves here that the source has stemmed. The source would end such a leaf when it arrives there, but a session
+ * reads here as soon as the batch is committed.
+ */
+async function fetchEndsOfStemmedLeaves(options: ChangeBatchApplyOptions, leavesAtSource: RevisionsByDocumentId) {
   const { replica, source } = options;
-  const leaves = await mapInTimeSlices(`database:${replica.name}`, ids, (id) =>
-    outgrownLeavesOf(id, replica.leaves(id), replica.revisionsLimit()),
-  );
-  const stemmed = await source.stemmed(replica.name, leaves.flat());
+  const limit = replica.revisionsLimit();
+  const isLong = (leaf: string) => stemmableGenerationMax(generationOf(leaf as RevisionId), limit) > 0;
+  const long = [...leavesAtSource].filter(([, leaves]) => leaves.some(isLong));
+  if (long.length === 0) return [];
+  const outgrown = await mapInTimeSlices(`database:${replica.name}`, long, ([id, leaves]) => {
+    const shared = new Set(leaves);
+    return outgrownLeavesOf(id, replica.leaves(id), limit).filter(({ revision }) => !shared.has(revision));
+  });
+  const stemmed = await source.stemmed(replica.name, outgrown.flat());
   const ends = stemmed.map((leaf) => tombstoneOfStemmedLeaf(leaf, replica.applySettings().digest));
   return toFetchedChunk(ends, [], options).documents;
 }
 
-/** The leaves of a part, those that the replica lacks, and the documents in which it is far behind. Each document is a step, because its graph may be large. */
+/** The leaves of a part, and those that the replica lacks. Each document is a step, because its graph may be large. */
 function* compareLeaves(replica: Database, part: EncodedChangeRows[number]) {
   const { all, carried } = decodeLeafRevisions(part);
   const missingById = new Map<string, ReadonlySet<string>>();
-  const outgrown: string[] = [];
   for (const [id, leaves] of all) {
     const difference = replica
       .revisionsDifference(new Map([[id, leaves]]), { includesUnknownTombstones: true })
       .get(id);
-    if (difference !== undefined) {
-      missingById.set(id, new Set(difference.missing));
-      if (isFarBehind(difference, leaves, replica.revisionsLimit())) outgrown.push(id);
-    }
+    if (difference !== undefined) missingById.set(id, new Set(difference.missing));
     yield;
   }
-  return { all, carried, missingById, outgrown };
-}
-
-function isFarBehind({ missing, possibleAncestors }: RevsDiffResult, named: readonly string[], limit: number): boolean {
-  const reached = missing.reduce((highest, each) => Math.max(highest, generationOf(each as RevisionId)), 0);
-  const outgrown = possibleAncestors.filter((each) => isOutgrown({ revision: each as RevisionId, reached }, limit));
-  if (outgrown.length === 0) return false;
-  const shared = new Set(named);
-  return outgrown.some((leaf) => !shared.has(leaf));
+  return { all, carried, missingById };
 }
 
 /** @param end that of the feed which named the revisions */

@@ -34,8 +34,8 @@ export function checkRevisionGraphLimits(
 ): TercetError | undefined {
   if (author?.isAdmin !== false) return undefined;
   const generationLimit =
-    Math.max(freeGenerations, head ? highestGenerationOf(head.graph.leaves) : 0) + limits.documentRevisionsMax;
-  if (highestGenerationOf(grown.leaves) > generationLimit)
+    Math.max(freeGenerations, head ? highestGenerationOf(head.graph) : 0) + limits.documentRevisionsMax;
+  if (highestGenerationOf(grown) > generationLimit)
     return failure('forbidden', `Only a server admin can give this document a generation above ${generationLimit}.`);
   if (sizeOf(grown) <= limits.documentRevisionsMax) return undefined;
   const allowed = Math.max(limits.documentRevisionsMax, head === undefined ? 0 : sizeOf(head.graph));

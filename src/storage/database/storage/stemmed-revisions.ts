@@ -20,7 +20,6 @@ import {
   type RevisionId,
   revisionDigestOf,
 } from '../../../core/document/graph/revision.ts';
-import { highestGenerationOf } from '../../../core/document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf, type RevisionTreeLeaf } from '../../../core/document/graph/tree-projection.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { readUint48BE, writeUint48BE } from '../../store/keys.ts';
@@ -42,9 +41,9 @@ type RecordSource = Pick<ServerDatabaseContext, 'digest' | 'keys' | 'store'>;
 const generationsPerRecord = 32;
 const [generationAt, fingerprintsAt, fingerprintBytes] = [6, 14, 8];
 
-/** Whether a replica whose history has reached a generation may have stemmed the revision, or forgotten its branch. */
-export function isOutgrown({ reached, revision }: Omit<OutgrownLeaf, 'id'>, revisionsLimit: number): boolean {
-  return reached - generationOf(revision) >= Math.min(revisionsLimit, keptBranchGenerationsMin);
+/** The highest generation that a replica may have stemmed, or whose merged branches it may have forgotten. Below 1 for a short history. */
+export function stemmableGenerationMax(reached: number, revisionsLimit: number): number {
+  return reached - Math.min(revisionsLimit, keptBranchGenerationsMin);
 }
 
 /** The live leaves that another leaf of their document has outgrown. */
@@ -53,9 +52,11 @@ export function outgrownLeavesOf(
   leaves: readonly RevisionTreeLeaf[],
   revisionsLimit: number,
 ): OutgrownLeaf[] {
-  const reached = highestGenerationOf(leaves);
-  const live = leaves.flatMap(({ deleted, revision }) => (deleted ? [] : { id, revision, reached }));
-  return live.filter((leaf) => isOutgrown(leaf, revisionsLimit));
+  const reached = leaves.reduce((highest, { revision }) => Math.max(highest, generationOf(revision)), 0);
+  const through = stemmableGenerationMax(reached, revisionsLimit);
+  return leaves.flatMap(({ deleted, revision }) =>
+    deleted || generationOf(revision) > through ? [] : { id, revision, reached },
+  );
 }
 
 export function wasStemmed(source: RecordSource, leaf: OutgrownLeaf): boolean {

@@ -219,7 +219,7 @@ export function endOfStemmedArrival(
   { digest, isEntry }: RevisionWriteSettings,
 ): ReplicatedRevision | undefined {
   const head = deleted || isEntry ? undefined : batch.head(id);
-  const leaf = head && { id, revision, reached: highestGenerationOf(head.graph.leaves) };
+  const leaf = head && { id, revision, reached: highestGenerationOf(head.graph) };
   if (leaf === undefined || leaf.reached <= generationOf(revision)) return undefined;
   return batch.stemmed.has(leaf) ? tombstoneOfStemmedLeaf(leaf, digest) : undefined;
 }

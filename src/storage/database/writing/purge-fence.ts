@@ -14,7 +14,11 @@
  */
 
 import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
-import { emptyRevisionGraph, highestGenerationOf } from '../../../core/document/graph/revision-graph.ts';
+import {
+  emptyRevisionGraph,
+  highestGenerationOf,
+  type RevisionGraph,
+} from '../../../core/document/graph/revision-graph.ts';
 import { encodeHlcStampAuthor, type HlcStamp, parseHlcStampAuthor } from '../../../core/document/hlc-stamp.ts';
 import { isEndOfSide, mayHaveEndedSide } from '../admission/ends-of-sides.ts';
 import type { ReplicatedPurge, ReplicatedRevision } from '../model.ts';
@@ -72,16 +76,16 @@ export function endsSideOfPurgedHistory(
 
 /**
  * The stamp with which a revision is stored (rule 2).
- * @param leaves those of the document, if a client makes or brings the revision. No purge must cover it later either
+ * @param graph that of the document, if a client makes or brings the revision. No purge must cover it later either
  */
 export function stampAfterPurges(
   batch: WriteBatch,
   id: string,
   stamped: StampedRevision,
-  leaves?: readonly StampedRevision[],
+  graph?: RevisionGraph,
 ): HlcStamp | undefined {
   const mayName = (fence: PurgeFence) =>
-    purgeNames(fence, stamped.revision) || (leaves && purgeBeginsAbove(fence, highestGenerationOf(leaves)));
+    purgeNames(fence, stamped.revision) || (graph && purgeBeginsAbove(fence, highestGenerationOf(graph)));
   const covering = batch.purgeFencesOf(id).filter((fence) => precedesPurge(stamped.stamp, fence) && mayName(fence));
   if (covering.length === 0) return stamped.stamp;
   const ms = covering.reduce((latest, { timeMs }) => Math.max(latest, timeMs + 1), batch.latestTimeMs);

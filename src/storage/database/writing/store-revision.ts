@@ -50,7 +50,7 @@ export function storeNewRevision(
     batch,
     id,
     { revision: made.revision, stamp: made.record.stamp },
-    made.isOfClient ? grown.leaves : undefined,
+    made.isOfClient ? grown : undefined,
   );
   const added = stamp === made.record.stamp ? made : { ...made, record: { ...made.record, stamp } };
   // A path can be longer than the limit only when the graph has more nodes than the limit.
@@ -110,7 +110,7 @@ export function recordStemmedRevisions(
 ): void {
   if (batch.isSingleLeader) return;
   batch.spend(stemmed.length * writeCostWeights.stemmedRevision);
-  const reached = highestGenerationOf(graph.leaves);
+  const reached = highestGenerationOf(graph);
   for (const { deleted, revision } of stemmed) if (!deleted) batch.stemmed.add({ id, revision, reached });
 }
 
