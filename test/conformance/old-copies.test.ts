@@ -327,6 +327,21 @@ it('a client that coordinates writes a purged revision again on all owners', asy
   await expectIds(name, ['a']);
 });
 
+it('a client that coordinates shows no leaf that the other owners have stemmed', async () => {
+  const name = await create('leaderless&anti_entropy=false&read_repair=off');
+  await ok(`PUT /${name}/_revs_limit`, 4);
+  const ids = [...'gfedcba'];
+  for (const at of cluster.nodes.keys()) {
+    await vi.waitFor(async () => expect(await ok(`GET /${name}/_revs_limit`, undefined, at)).toBe(4), waitOptions);
+    const line = `PUT /${name}/a?new_edits=false&coordinator=client`;
+    await ok(line, { _rev: '1-a' }, at);
+    if (at > 0) await ok(line, { _deleted: true, _revisions: { start: ids.length, ids } }, at);
+  }
+  const urls = Object.fromEntries(cluster.urls.map((url, at) => [`n${at + 1}`, url]));
+  const notes = connectReplicas(urls).database(name, { r: 3, readRepair: 'off' });
+  expect((await notes.get('a')).document).toBeUndefined();
+});
+
 it.for([{ id: 'a' }, { id: 'a', revisions: ['x'], ancestors: [], timeMs: 1 }, 7])(
   'a restore refuses the purge %j',
   async (purge) => {

@@ -166,6 +166,13 @@ export class ReplicaHttpClient {
     }
   }
 
+  /** The leaves that the replica's node finds in a quorum read of its own. */
+  async leavesOfQuorum(id: string, r: number): Promise<readonly string[]> {
+    const query = { open_revs: 'all', r, coordinator: undefined };
+    const rows = await this.#json<readonly LeafRow[]>('GET', documentUrlPath(id), { query });
+    return rows.flatMap(({ ok }) => ok?._rev ?? []);
+  }
+
   /**
    * Makes the replica ask the others which documents they have forgotten, and forget this one too.
    * @throws Error when no other replica reported that it has forgotten the document
@@ -183,7 +190,7 @@ export class ReplicaHttpClient {
   }
 
   #json<Answer>(method: string, path: string, { body, query }: HttpRequestOptions): Promise<Answer> {
-    const options = { body, query: { ...query, coordinator: 'client' }, signal: AbortSignal.timeout(this.#timeoutMs) };
+    const options = { body, query: { coordinator: 'client', ...query }, signal: AbortSignal.timeout(this.#timeoutMs) };
     return this.#requests.json(method, `${this.#path}/${path}`, options);
   }
 }

@@ -8,6 +8,7 @@
  *     n3  v6 ─┘
  */
 
+import { derivedTombstoneIdOf } from '../../../core/document/graph/tree-projection.ts';
 import { runWithoutPausing } from '../../../core/leaderless/pausable-work.ts';
 import {
   addQuorumReadReply,
@@ -39,16 +40,39 @@ export interface QuorumReadLeaves {
 export type ClientQuorumReadOptions = Pick<QuorumReadPlan, 'r' | 'readRepair'>;
 
 /** @throws QuorumError `unreached` */
-export function readFromReplicas(
+export async function readFromReplicas(
   replicaSet: ClientReplicaSet,
   id: string,
   options: ClientQuorumReadOptions,
 ): Promise<QuorumReadLeaves> {
-  return new Promise((resolve, reject) => new ReadRound(replicaSet, id, options, { resolve, reject }).start());
+  const { isAgreed, ...read } = await new Promise<DecidedRead>((resolve, reject) =>
+    new ReadRound(replicaSet, id, options, { resolve, reject }).start(),
+  );
+  if (isAgreed) return read;
+  // A leaf below the history of another one may be its stemmed ancestor. Only nodes can tell, and they answer with its tombstone.
+  const stemmedThrough = read.leaves.reduce((highest, { path }) => Math.max(highest, path.start - path.ids.length), 0);
+  const outgrown = read.leaves.filter(({ deleted, path }) => !deleted && path.start <= stemmedThrough);
+  let { leaves } = read;
+  for (const replica of new Set(outgrown.map(({ from }) => from))) {
+    try {
+      const found = new Set(await replicaSet.replica(replica).leavesOfQuorum(id, options.r));
+      const isEnded = (leaf: ReplicaLeafDocument) => found.has(derivedTombstoneIdOf(leaf.revision, portableDigest128));
+      leaves = leaves.filter((leaf) => leaf.path.start > stemmedThrough || !isEnded(leaf));
+    } catch (error) {
+      const facts = { needed: options.r, reached: [], rev: undefined, errors: new Map([[replica, error]]) };
+      throw new QuorumError({ outcome: 'unreached', ...facts });
+    }
+  }
+  return { ...read, leaves };
+}
+
+interface DecidedRead extends QuorumReadLeaves {
+  /** No replica lacks a live leaf that another one has. */
+  readonly isAgreed: boolean;
 }
 
 interface Caller {
-  readonly resolve: (read: QuorumReadLeaves) => void;
+  readonly resolve: (read: DecidedRead) => void;
   readonly reject: (error: QuorumError) => void;
 }
 
@@ -62,6 +86,8 @@ class ReadRound {
   readonly #repaired = new Set<string>();
   /** The revisions that were sent to each replica, because a repair is tried only once. */
   readonly #sent = new Set<string>();
+  /** The different lists of live leaves that replicas have sent. */
+  readonly #answers = new Set<string>();
   #state: QuorumReadState<ReplicaLeafDocument>;
   #isDecided = false;
   /** The number of requests and repairs that are under way. */
@@ -100,6 +126,7 @@ class ReadRound {
     );
     try {
       const leaves = await this.#replicaSet.timed(to, this.#replicaSet.replica(to).holding(this.#id));
+      this.#answers.add(leaves.held.flatMap(({ deleted, revision }) => (deleted ? [] : revision)).join());
       // The client asks only for full answers, so no digest is needed to compare them.
       this.#addReply({ kind: 'full', from: to, digest: undefined, ...leaves });
     } catch (error) {
@@ -128,7 +155,12 @@ class ReadRound {
     this.#isDecided = true;
     const { from } = outcome;
     if (outcome.kind !== 'unreached')
-      return this.#caller.resolve({ leaves: outcome.leaves, from, repaired: [...this.#repaired] });
+      return this.#caller.resolve({
+        leaves: outcome.leaves,
+        from,
+        repaired: [...this.#repaired],
+        isAgreed: this.#answers.size === 1,
+      });
     const facts = { needed: this.#r, reached: from, rev: undefined, errors: this.#errors };
     this.#caller.reject(new QuorumError({ outcome: 'unreached', ...facts }));
   }
