@@ -24,14 +24,13 @@ export type Settings = Replication & Values;
 type Offer = readonly Value[] | 'count' | 'time' | 'followers';
 
 const resolvers = {
-  'single-leader': ['keep', 'last-write-wins'],
+  'single-leader': ['keep', 'merge', 'text', 'last-write-wins'],
   'multi-leader': ['keep', 'merge', 'text', 'last-write-wins'],
   leaderless: ['siblings', 'merge', 'last-write-wins'],
 };
 
-/** A single-leader database merges only when it has rules of fields. */
 function resolversFor({ strategy }: Settings, hasFieldRules: boolean): readonly string[] {
-  return hasFieldRules ? [...new Set(['merge', ...resolvers[strategy].filter(mergesByField)])] : resolvers[strategy];
+  return hasFieldRules ? resolvers[strategy].filter(mergesByField) : resolvers[strategy];
 }
 
 function offersFor({ strategy, ack, n = 1 }: Settings, resolver: Offer): { readonly [name in Name]?: Offer } {

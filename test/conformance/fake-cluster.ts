@@ -190,6 +190,8 @@ function fakeCluster({ name, group, databases, listeners, time }: Fake): Cluster
     isInCatalog: (database) => databases.replication(database).reference !== undefined,
     releaseOf: (node) => group.releases?.[node],
     requireFieldRuleSupport: async () => {},
+    requireResolverSupport: async () => {},
+    doAllMembersRunAtLeast: () => true,
     createDatabase: async (database, choice) => {
       await databases.create(database, {
         incarnation: 'abcd',

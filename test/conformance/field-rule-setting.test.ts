@@ -76,10 +76,10 @@ test.each<[object, string]>([
   [{ fields: { $a: 'set', '\\$a': 'counter' } }, 'the same field'],
   [{ fields: { ['a'.repeat(5_000)]: 'set' } }, 'fieldRulesBytesMax'],
   [{ fields, resolver: 'last-write-wins' }, 'last-write-wins cannot have `fields`'],
-  [{ fields, resolver: 'text', strategy: 'single-leader' }, 'Only a multi-leader'],
+  [{ fields, resolver: 'text', strategy: 'leaderless' }, 'must be one of siblings'],
   [{ fields, resolver: 'siblings', strategy: 'leaderless' }, 'siblings cannot have `fields`'],
   [{ fields: { 'yjs.state': 'latest' }, resolver: 'text', strategy: 'multi-leader' }, '"yjs.state"'],
-  [{ resolver: 'merge' }, 'must be one of'],
+  [{ resolver: 'words' }, 'must be one of'],
 ])('wrong settings are refused by name in a creation, a change and a template: %#', async (replication, words) => {
   await world.as('root', 'PUT /plain');
   const before = await world.must('root', 'GET /plain/_replication');
@@ -102,7 +102,7 @@ test('rules in a body beside a strategy in the query are refused, and any other 
 });
 
 test.each([
-  ['single-leader', { ack_timeout_ms: 9_000 }, 'keep'],
+  ['single-leader', { ack_timeout_ms: 9_000 }, 'merge'],
   ['multi-leader', {}, 'merge'],
   ['leaderless', { preset: 'cassandra' }, 'merge'],
 ])('a %s database gets, changes and loses its rules only when it is asked to', async (strategy, unrelated, left) => {
@@ -148,6 +148,38 @@ test('rules stand beside the resolver text, but not on its fields', async () => 
   await change('notes', { fields: null });
   await expectEverywhere('notes', 'text');
 });
+
+test.each(['merge', 'text'])(
+  'a single-leader database has the resolver %s without rules',
+  { timeout: 60_000 },
+  async (resolver) => {
+    const name = `single-${resolver}`;
+    await create(name, { resolver });
+    await expectEverywhere(name, resolver);
+    await world.setTemplate(resolver, { replication: { resolver } });
+    await expectEverywhere(await world.create(world.person(), resolver), resolver);
+    for (const strategy of ['multi-leader', 'single-leader']) await switchTo(name, { strategy });
+    await expectEverywhere(name, resolver);
+
+    const { rev } = await world.must('root', `PUT /${name}/plan`, { a: 0, b: 0 });
+    const docs = [
+      { a: 1, b: 0 },
+      { a: 0, b: 1 },
+    ].map((side, at) => ({
+      ...side,
+      _id: 'plan',
+      _revisions: { start: 2, ids: [`${at}`.repeat(32), rev.slice(2)] },
+    }));
+    await world.must('root', `POST /${name}/_bulk_docs`, { new_edits: false, docs });
+    const shown = () => world.must('root', `GET /${name}/plan?conflicts=true`);
+    await expect.poll(shown, waitOptions).toEqual({ _id: 'plan', _rev: expect.any(String), a: 1, b: 1 });
+
+    const backup = join(await files.directory(), name);
+    await runOn(backup, runBackupCommand, world.nodes[0]!, '--database', name);
+    await runOn(backup, runRestoreCommand, world.nodes[0]!, '--database', name, '--as', `${name}-copy`);
+    await expectEverywhere(`${name}-copy`, resolver);
+  },
+);
 
 test('two changes at the same time both hold', async () => {
   await create('raced', { strategy: 'multi-leader', fields });

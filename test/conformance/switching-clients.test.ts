@@ -162,7 +162,7 @@ describe('an admin', { timeout: 90_000 }, () => {
     await switchTo(urls, name, leaderless);
     expect(await ok(at[0], 'GET', '/_replication')).toMatchObject({ resolver: 'merge' });
     await switchTo(urls, name, single);
-    expect(await ok(at[0], 'GET', '/_replication')).not.toHaveProperty('resolver');
+    expect(await ok(at[0], 'GET', '/_replication')).toMatchObject({ resolver: 'merge' });
   });
 });
 

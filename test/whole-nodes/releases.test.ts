@@ -101,6 +101,32 @@ it('the record follows a node that is rolled back, replaced and upgraded', () =>
     expect(await createWithFields(world, 'second')).toContain(`upgrade ${node.name}`);
   }));
 
+it('a single-leader database gets `merge` and `text` only once no member runs 0.5.0', () =>
+  expectToHoldOn(three, async (world) => {
+    const node = world.cluster.members[2]!;
+    await node.stop();
+    await startAs(world, node, '0.5.0');
+    await world.insist('admin', 'PUT /board', { replication: { strategy: 'multi-leader', resolver: 'merge' } });
+    await world.insist('admin', 'PUT /plain');
+    const ask = async (request: string, body: object) =>
+      (await world.ask('admin', await leaderOf(world), request, body)).json;
+    const askAll = async () => [
+      await ask('PUT /new', { replication: { resolver: 'merge' } }),
+      await ask('PUT /plain/_replication', { resolver: 'text' }),
+      await ask('PUT /_templates/_design/list', { replication: { resolver: 'merge' } }),
+    ];
+    const inherited = async () =>
+      (await ask('PUT /board/_replication', { strategy: 'single-leader', dry_run: true })).to.resolver;
+    for (const { reason } of await askAll()) expect(reason).toContain(`upgrade ${node.name}`);
+    expect(await inherited()).toBeUndefined();
+
+    await node.stop();
+    await world.cluster.start(node);
+    await Operator.of(world).untilCalm();
+    expect(await askAll()).toMatchObject([{ ok: true }, { ok: true }, { ok: true }]);
+    expect(await inherited()).toBe('merge');
+  }));
+
 it('a node that was rolled back and has led counts as old, although the record still has its later release', () =>
   expectToHoldOn(three, async (world) => {
     const node = world.cluster.members[2]!;

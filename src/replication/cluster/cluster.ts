@@ -6,7 +6,7 @@
  */
 
 import { type LeaderChoiceMode, limits } from '../../core/config/config.ts';
-import { usesPullReplication } from '../../core/config/strategies.ts';
+import { usesLogReplication, usesPullReplication } from '../../core/config/strategies.ts';
 import { assert, databaseNotFoundError, failure, toUnknownOutcomeError } from '../../core/errors/errors.ts';
 import type { VoterAgesForOwnerCount } from '../../core/leaderless/desired-replica-count.ts';
 import type { LeaderlessSettings } from '../../core/leaderless/leaderless-settings.ts';
@@ -19,7 +19,7 @@ import type {
   LeaderlessOwnerNode,
   ReplicationStrategyChoice,
 } from '../../storage/database/model.ts';
-import type { DatabaseSettings } from '../../storage/database/settings.ts';
+import type { DatabaseSettings, RequestedReplication } from '../../storage/database/settings.ts';
 import type { DatabaseWritePath } from '../../storage/database/writing/write-path.ts';
 import type { RaftCommand, StrategySwitchRaftCommand } from '../log/catalog/raft-commands.ts';
 import {
@@ -51,7 +51,7 @@ import { DatabaseCountLimiter } from './database-count-limiter.ts';
 import { type LeaderPromotionOptions, promoteSelfToLeader } from './leader-promotion.ts';
 import type { MemberReleases } from './member-releases.ts';
 import { ClusterMembershipAdmin } from './membership-admin.ts';
-import { requireNodesKnowFieldRules } from './release-gates.ts';
+import { type GatedSetting, requireNodesKnowSetting } from './release-gates.ts';
 
 const APPLY_MS_MAX = 10_000;
 const droppedMeanwhile =
@@ -190,12 +190,23 @@ export class ClusterNode extends RaftLeaderTracker implements ClusterServices {
 
   /** @param hasPassedBefore true for the rules of a template, which were checked when it was written */
   requireFieldRuleSupport(hasPassedBefore = false): Promise<void> {
-    const { databases, releases } = this.#context;
+    const { databases } = this.#context;
+    const isInUse = hasPassedBefore || databases.names().some((name) => databases.get(name).fieldRules());
+    return this.#requireSetting('fields', isInUse);
+  }
+
+  /** @param hasPassedBefore true for the resolver of a template, which was checked when it was written */
+  async requireResolverSupport({ choice, fields, resolver }: RequestedReplication, hasPassedBefore = false) {
+    if (usesLogReplication(choice) && (resolver === 'text' || (resolver === 'merge' && !fields)))
+      await this.#requireSetting('singleLeaderMerges', hasPassedBefore);
+  }
+
+  #requireSetting(setting: GatedSetting, hasPassedBefore: boolean): Promise<void> {
+    const { releases } = this.#context;
     assert(releases !== undefined, 'a node that takes requests knows the releases of its members');
     const { members } = this.#group.status();
     const nodes = members.filter(({ kind }) => kind !== 'witness').map(({ name }) => name);
-    const isInUse = hasPassedBefore || databases.names().some((name) => databases.get(name).fieldRules());
-    return requireNodesKnowFieldRules(releases, nodes, isInUse);
+    return requireNodesKnowSetting(setting, releases, nodes, hasPassedBefore);
   }
 
   /** False while the release of a member is unknown. */

@@ -15,22 +15,32 @@ export async function doAllPeersLogContents(releases: KnownReleases, peers: read
   return peers.every((peer) => releases.runsAtLeast(peer, '0.5.0') !== false);
 }
 
+/** The settings of databases that wait for a release on all nodes. */
+const gatedSettings = {
+  // An older node gives two equal edits one id, so two votes would count as one.
+  fields: { release: '0.5.0', subject: '`fields`' },
+  // An older leader would merge nothing, and refuse to create the databases of a template.
+  singleLeaderMerges: { release: '0.6.0', subject: 'This resolver of a single-leader database' },
+} as const;
+export type GatedSetting = keyof typeof gatedSettings;
+
 /**
- * An older node gives two equal edits one id, so two votes would count as one. Neither error is 412, which tells the creator of
- * a database that it exists.
- * @param hasPassedBefore whether the cluster has rules already. A node of an unknown release has then passed this check before.
+ * Neither error is 412, which tells the creator of a database that it exists.
+ * @param hasPassedBefore whether the cluster uses the setting already. A node of an unknown release has then passed this check before.
  * @throws TercetError `not_implemented`, `service_unavailable`
  */
-export async function requireNodesKnowFieldRules(
+export async function requireNodesKnowSetting(
+  setting: GatedSetting,
   releases: KnownReleases,
   nodes: readonly string[],
   hasPassedBefore: boolean,
 ): Promise<void> {
+  const { release, subject } = gatedSettings[setting];
   await releases.refresh();
   const [older, unknown] = [false, undefined].map((outcome) =>
-    nodes.filter((node) => releases.runsAtLeast(node, '0.5.0') === outcome).join(', '),
+    nodes.filter((node) => releases.runsAtLeast(node, release) === outcome).join(', '),
   );
-  const need = '`fields` needs 0.5.0 on all nodes';
+  const need = `${subject} needs ${release} on all nodes`;
   if (older) throw failure('not_implemented', `${need}: upgrade ${older}.`);
   if (unknown && !hasPassedBefore)
     throw failure('service_unavailable', `${need}, and there is no answer from ${unknown}.`, { retryAfterSeconds: 1 });

@@ -15,7 +15,7 @@ import type { Clock, RandomSource } from '../../core/runtime/ports.ts';
 import type { Database } from '../../storage/database/database.ts';
 import type { Databases } from '../../storage/database/databases.ts';
 import type { ReplicationStrategyChoice } from '../../storage/database/model.ts';
-import type { DatabaseSettings } from '../../storage/database/settings.ts';
+import type { DatabaseSettings, RequestedReplication } from '../../storage/database/settings.ts';
 import type { StoreHealth } from '../../storage/store/store.ts';
 import type { BucketService } from './bucket.ts';
 import type { BucketMaintenanceService } from './bucket-maintenance.ts';
@@ -419,6 +419,10 @@ export interface ClusterServices extends LeadershipServices {
   releaseOf(node: string): string | undefined;
   /** Checks by the members' releases whether a database may get the setting `fields`. @throws TercetError `not_implemented`, `service_unavailable` */
   requireFieldRuleSupport(): Promise<void>;
+  /** Checks in the same way whether a database may get this resolver. */
+  requireResolverSupport(requested: RequestedReplication): Promise<void>;
+  /** False also while the release of a member is unknown. */
+  doAllMembersRunAtLeast(release: string): boolean;
   /** Runs on the leader only. @throws TercetError `not_found` */
   deleteDatabase(name: string): Promise<void>;
   /**

@@ -60,7 +60,9 @@ export class DatabaseSharing implements DatabaseSharingServices {
     this.changes = new LeaderSideSharingCommands({ ...context, index, isDeleted, templates });
     this.deletedAccountCleanup = new DeletedAccountCleanup({ ...context, index, changes: this.changes });
     this.templateHooks = createSharingTemplateDocumentHooks(async (replication) => {
-      if (replicationOf(replication).fields) await context.cluster.requireFieldRuleSupport();
+      const requested = replicationOf(replication);
+      if (requested.fields) await context.cluster.requireFieldRuleSupport();
+      await context.cluster.requireResolverSupport(requested);
     });
     databases.onUpdate(({ name }) => {
       if (name === templatesDatabaseName) for (const watcher of this.#watchers) watcher();

@@ -14,7 +14,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { limits } from '../../core/config/config.ts';
 import type { JsonObject } from '../../core/document/json/json-values.ts';
-import type { FieldRules } from '../../core/document/merge/field-rules.ts';
 import { failure, TercetError } from '../../core/errors/errors.ts';
 import type { AuditTrail } from '../../core/runtime/audit-trail.ts';
 import type { Clock } from '../../core/runtime/ports.ts';
@@ -29,11 +28,11 @@ import type {
 } from '../../replication/services/sharing.ts';
 import type { Database } from '../../storage/database/database.ts';
 import type { Databases } from '../../storage/database/databases.ts';
-import type { ReplicationStrategyChoice, SecurityObject } from '../../storage/database/model.ts';
+import type { SecurityObject } from '../../storage/database/model.ts';
 import {
   adminsOnlySecurity,
-  type ConflictResolverSetting,
   databaseSettingsFromResolver,
+  type RequestedReplication,
 } from '../../storage/database/settings.ts';
 import { isDbLockedByRestore } from '../../storage/database/unfinished-restores.ts';
 import { effectiveDatabaseRight, listGrantedRights, requireServerAdmin } from '../access/database-security.ts';
@@ -65,7 +64,7 @@ const dayMs = 86_400_000;
 export interface LeaderSideSharingCommandsContext {
   readonly cluster: Pick<
     ClusterNode,
-    'changeSettings' | 'createDatabase' | 'deleteDatabase' | 'requireFieldRuleSupport'
+    'changeSettings' | 'createDatabase' | 'deleteDatabase' | 'requireFieldRuleSupport' | 'requireResolverSupport'
   > & {
     readonly log: Pick<ClusterNode['log'], 'barrier' | 'requireLeading' | 'whenApplied'>;
   };
@@ -75,11 +74,7 @@ export interface LeaderSideSharingCommandsContext {
   /** Whether the person's account is deleted. */
   readonly isDeleted: (person: string) => boolean;
   /** The settings that a template's `replication` gives with the present members. @throws TercetError `bad_request` */
-  readonly replicationOf: (replication: JsonObject) => {
-    readonly choice: ReplicationStrategyChoice;
-    readonly resolver: ConflictResolverSetting | undefined;
-    readonly fields?: FieldRules | null | undefined;
-  };
+  readonly replicationOf: (replication: JsonObject) => RequestedReplication;
   readonly clock: Pick<Clock, 'monotonic' | 'now'>;
 }
 
@@ -114,6 +109,7 @@ export class LeaderSideSharingCommands implements DatabaseSharingCommands {
       const security = initialSharedDatabaseSecurity(creator);
       const { choice, fields, resolver } = replicationOf(template.replication);
       if (fields) await cluster.requireFieldRuleSupport(true);
+      await cluster.requireResolverSupport({ choice, fields, resolver }, true);
       if (!isBegun) await cluster.createDatabase(name, choice);
       await cluster.changeSettings(name, { security, ...(resolver && databaseSettingsFromResolver(resolver, fields)) });
     };

@@ -615,6 +615,11 @@ export class Database {
     return this.#fieldRules;
   }
 
+  /** Whether the resolver is `merge` or `text`. */
+  get mergesFields(): boolean {
+    return this.#policySelector.needsFieldVersions;
+  }
+
   /** Whether a rule merges the conflicts, so that revisions have field versions; see storage/stored-field-versions.ts. */
   get keepsFieldVersions(): boolean {
     return this.#policySelector.needsFieldVersions || this.#counters.hasMarks === true;

@@ -8,7 +8,7 @@ import { parseLosslessJson, stringifyLosslessJson } from '../../core/document/js
 import type { ConflictResolverName } from '../../core/document/merge/conflict-resolution.ts';
 import type { FieldRules } from '../../core/document/merge/field-rules.ts';
 import { failure } from '../../core/errors/errors.ts';
-import type { SecurityObject } from './model.ts';
+import type { ReplicationStrategyChoice, SecurityObject } from './model.ts';
 
 export interface DatabaseSettings {
   readonly security: SecurityObject;
@@ -30,6 +30,15 @@ export interface DatabaseSettings {
 
 /** `keep` leaves conflicts to people; the others are rules that resolve them. */
 export type ConflictResolverSetting = 'keep' | ConflictResolverName;
+
+/** What a request or a template asks for. */
+export interface RequestedReplication {
+  readonly choice: ReplicationStrategyChoice;
+  /** Undefined: the request does not say, or `choice` has the resolver of a leaderless database. */
+  readonly resolver: ConflictResolverSetting | undefined;
+  /** Null removes the present rules. Undefined: the database has none, and gets none. */
+  readonly fields: FieldRules | null | undefined;
+}
 
 export function conflictResolverOfSettings({
   fields,

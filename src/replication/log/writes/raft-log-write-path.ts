@@ -253,9 +253,9 @@ export class RaftDatabaseWritePath implements DatabaseWritePath {
         (each) => each !== undefined,
       );
       // In the cluster's log, tombstones end the other sides of a client's merge. A restored merge keeps its parents.
-      // So does any merge under `fields`, or the leader would merge its sides again before the tombstones come.
+      // So does any merge under a rule that merges, or the leader would merge its sides again before the tombstones come.
       const namesParents =
-        this.#context.region !== undefined || incoming.from === undefined || batch.fieldRules !== undefined;
+        this.#context.region !== undefined || incoming.from === undefined || this.#context.database.mergesFields;
       return {
         outcome,
         logged: toLog.flatMap(({ id, revision, path }) =>

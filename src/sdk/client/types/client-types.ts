@@ -298,7 +298,7 @@ export type Settings = {
       readonly followers?: number | 'majority';
       readonly onTimeout?: 'fail' | 'degrade' | 'block';
       readonly ackTimeoutMs?: number;
-      readonly resolver?: 'keep' | 'last-write-wins' | 'merge';
+      readonly resolver?: 'keep' | 'last-write-wins' | 'merge' | 'text';
     }
   | { readonly strategy: 'multi-leader'; readonly resolver?: 'keep' | 'last-write-wins' | 'merge' | 'text' }
   | ({ readonly strategy: 'leaderless' } & Partial<LeaderlessSettings>)

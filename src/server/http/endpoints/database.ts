@@ -50,6 +50,7 @@ export async function handleCreateDatabase(exchange: HttpExchange): Promise<void
     const isOwn = parameters.read('strategy') === undefined && sharing?.isMadeBy(name, exchange.principal) === true;
     if (isOwn && sharing.mayBeShared(name)) return createFromTemplate(exchange, name);
     if (fields && !cluster.isInCatalog(name)) await cluster.requireFieldRuleSupport();
+    if (!cluster.isInCatalog(name)) await cluster.requireResolverSupport({ choice: wanted, fields, resolver });
     // A client that repeats this request after a failure finds the database, and would count votes without the rules.
     await cluster.createDatabase(name, wanted, fields ? databaseSettingsFromResolver(resolver!, fields) : undefined);
   } else if (usesPullReplication(wanted)) await databases.create(name);
@@ -265,7 +266,7 @@ async function changeReplication(exchange: HttpExchange, database: Database, bod
   if (present.switching !== undefined && !isDryRun)
     throw failure('conflict', `The database is being switched to ${present.switching.to.strategy} already.`);
   if (ownJsonField(body, 'owners') !== undefined) return replaceOwner(exchange, name, present, body);
-  const wanted = withInheritedResolver(named, present, database);
+  const wanted = withInheritedResolver(named, present, database, cluster?.doAllMembersRunAtLeast('0.6.0') ?? true);
   const presentFields = database.fieldRules();
   const { choice, fields, resolver } = parseReplicationSettings(requestParameterReaderOfJson(wanted), {
     nodes: nodesOf(exchange),
@@ -278,11 +279,10 @@ async function changeReplication(exchange: HttpExchange, database: Database, bod
   if (isDryRun && !isSwitch)
     throw failure('bad_request', '`dry_run` is for another strategy or another `n`; other settings change at once.');
   // An older node would miss the rules of a switch.
-  if (isSwitch ? fields !== undefined : fields && fields !== presentFields) {
-    await cluster?.requireFieldRuleSupport();
-    if (databases.replication(name) !== present)
-      throw failure('conflict', 'The replication of the database was changed meanwhile: try again.');
-  }
+  if (isSwitch ? fields !== undefined : fields && fields !== presentFields) await cluster?.requireFieldRuleSupport();
+  await cluster?.requireResolverSupport({ choice, fields, resolver });
+  if (databases.replication(name) !== present)
+    throw failure('conflict', 'The replication of the database was changed meanwhile: try again.');
   if (isSwitch)
     return handleBeginStrategySwitch(exchange, database, {
       to: choice,

@@ -10,7 +10,11 @@ import type { FieldRules } from '../../../core/document/merge/field-rules.ts';
 import { failure } from '../../../core/errors/errors.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { ReplicationStrategyChoice } from '../../../storage/database/model.ts';
-import { type ConflictResolverSetting, requireResolverTakesFieldRules } from '../../../storage/database/settings.ts';
+import {
+  type ConflictResolverSetting,
+  type RequestedReplication,
+  requireResolverTakesFieldRules,
+} from '../../../storage/database/settings.ts';
 import { ackParameterNames, ackSettingsToJson, parseAckSettings } from './ack-parameters.ts';
 import { parseFieldRules, rejectRulesForSharedText } from './field-rule-parameters.ts';
 import {
@@ -37,15 +41,6 @@ export interface ReplicationSettingsDefaults {
   readonly presentFields?: FieldRules | undefined;
 }
 
-/** What a request or a template asks for. */
-export interface RequestedReplication {
-  readonly choice: ReplicationStrategyChoice;
-  /** Undefined: the request does not say, or `choice` has the resolver of a leaderless database. */
-  readonly resolver: ConflictResolverSetting | undefined;
-  /** Null removes the present rules. Undefined: the database has none, and gets none. */
-  readonly fields: FieldRules | null | undefined;
-}
-
 /** @throws TercetError `bad_request`, or as `parameters.invalid` makes it */
 export function parseReplicationSettings(
   parameters: RequestParameterReader,
@@ -55,18 +50,12 @@ export function parseReplicationSettings(
   const named = parseFieldRules(parameters);
   const fields = named === undefined ? defaults.presentFields : named;
   if (!fields) {
-    const { strategy } = choice;
-    const resolver =
-      strategy === 'leaderless' ? undefined : readEnumParameter(parameters, 'resolver', conflictResolvers[strategy]);
+    const resolver = choice.settings ? undefined : readEnumParameter(parameters, 'resolver', resolversOfLeaders);
     return { choice, resolver, fields: defaults.presentFields && null };
   }
-  const resolver =
-    readEnumParameter(parameters, 'resolver', [...conflictResolvers['multi-leader'], 'siblings']) ?? 'merge';
+  const resolver = readEnumParameter(parameters, 'resolver', [...resolversOfLeaders, 'siblings']) ?? 'merge';
   requireResolverTakesFieldRules(resolver);
-  if (resolver === 'text') {
-    if (!usesPullReplication(choice)) throw parameters.invalid('Only a multi-leader database has the resolver text.');
-    rejectRulesForSharedText(fields);
-  }
+  if (resolver === 'text') rejectRulesForSharedText(fields);
   // `DatabaseSettings.fields` says why the quorums' settings name no merge.
   const logged = choice.settings
     ? { ...choice, settings: { ...choice.settings, resolver: 'siblings' as const } }
@@ -99,29 +88,29 @@ export function hasStrategySettings({ ack, settings }: ReplicationStrategyChoice
 /**
  * The resolver for a request that names none: the present one, as far as the strategy has it and the rules for fields allow it.
  * A new preset brings its own.
+ * @param hasSingleLeaderMerges false while a member may run a release before 0.6.0
  */
 export function withInheritedResolver(
   wanted: JsonObject,
   present: ReplicationStrategyChoice,
   database: Database,
+  hasSingleLeaderMerges: boolean,
 ): JsonObject {
   const parameters = requestParameterReaderOfJson(wanted);
   const strategy = readEnumParameter(parameters, 'strategy', replicationStrategyNames) ?? present.strategy;
   const preset = parameters.read('preset') ?? present.settings?.preset;
   const [rule, named] = [database.resolver(), parseFieldRules(parameters)];
   const inherit = (resolver: string) => ({ resolver, ...wanted });
+  const hasAllResolvers = strategy === 'multi-leader' || (strategy === 'single-leader' && hasSingleLeaderMerges);
   if (named === undefined ? database.fieldRules() : named)
-    return inherit(rule === 'text' && strategy === 'multi-leader' ? 'text' : 'merge');
+    return inherit(rule === 'text' && hasAllResolvers ? 'text' : 'merge');
   const isUnchanged = strategy === present.strategy && database.fieldRules() === undefined;
   if (isUnchanged || preset !== present.settings?.preset) return wanted;
-  if (strategy !== 'leaderless') return inherit(conflictResolvers[strategy].find((known) => known === rule) ?? 'keep');
+  if (strategy !== 'leaderless') return inherit(hasAllResolvers || rule === 'last-write-wins' ? rule : 'keep');
   return rule === 'keep' ? wanted : inherit(rule === 'text' ? 'merge' : rule);
 }
 
-const conflictResolvers = {
-  'multi-leader': ['keep', 'last-write-wins', 'merge', 'text'],
-  'single-leader': ['keep', 'last-write-wins'],
-} as const;
+const resolversOfLeaders = ['keep', 'last-write-wins', 'merge', 'text'] as const;
 
 /** Parameters that CouchDB's clients may send to any database. */
 const couchNames: ReadonlySet<string> = new Set(['n', 'r', 'w']);

@@ -34,23 +34,22 @@ export interface ConflictResolutionPolicy {
   readonly functions?: ValidationFunctions;
 }
 
-/** Conflicts stay under a rule that has no row. A single-leader database may name such a rule after a switch. */
+const policiesOfLeaders: readonly ConflictResolutionPolicy[] = [
+  { rule: 'last-write-wins', inWrite: 'none', joinsAllSides: false, forgetsBranches: true },
+  { rule: 'merge', inWrite: 'arrivals', joinsAllSides: false, forgetsBranches: true },
+  // Texts take too long for a write.
+  { rule: 'text', inWrite: 'none', joinsAllSides: false, forgetsBranches: true },
+];
+
+/** Conflicts stay under a rule that has no row. */
 const policies: Readonly<Record<ReplicationStrategyName, readonly ConflictResolutionPolicy[]>> = {
-  'single-leader': [{ rule: 'last-write-wins', inWrite: 'none', joinsAllSides: false, forgetsBranches: false }],
-  'multi-leader': [
-    { rule: 'last-write-wins', inWrite: 'none', joinsAllSides: false, forgetsBranches: true },
-    { rule: 'merge', inWrite: 'arrivals', joinsAllSides: false, forgetsBranches: true },
-    // Texts take too long for a write.
-    { rule: 'text', inWrite: 'none', joinsAllSides: false, forgetsBranches: true },
-  ],
+  'single-leader': policiesOfLeaders.map((row) => ({ ...row, forgetsBranches: false })),
+  'multi-leader': policiesOfLeaders,
   leaderless: [
     { rule: 'last-write-wins', inWrite: 'all', joinsAllSides: true, forgetsBranches: true },
     { rule: 'merge', inWrite: 'all', joinsAllSides: true, forgetsBranches: true },
   ],
 };
-
-/** Without `fields`, only devices merge in a single-leader database. */
-const singleLeaderPoliciesWithFieldRules = policies['multi-leader'].map((row) => ({ ...row, forgetsBranches: false }));
 
 export class ConflictPolicyChooser {
   readonly #context: ServerDatabaseContext;
@@ -76,7 +75,7 @@ export class ConflictPolicyChooser {
     const fieldRules = this.#database.fieldRules();
     if (fieldRules === undefined) return this.#policies.find(isNamed);
     if (this.#withFieldRules?.fieldRules !== fieldRules || !isNamed(this.#withFieldRules)) {
-      const row = (this.#isSingleLeader ? singleLeaderPoliciesWithFieldRules : this.#policies).find(isNamed);
+      const row = this.#policies.find(isNamed);
       this.#withFieldRules = row && { ...row, fieldRules };
     }
     return this.#withFieldRules;
