@@ -66,8 +66,8 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
       this.#sharing ??= new DeviceSharingManager(this.#components, this, this.#open.signal);
       return this.#sharing;
     };
-    const opened = this.#opened;
-    this.#components = { ...options, storage, nodes, tab: randomHex(4), tabs, opened, onFault, onWritten, sharing };
+    const ofTab = { tab: randomHex(4), opened: this.#opened, newNames: new Set<string>() };
+    this.#components = { ...options, ...ofTab, storage, nodes, tabs, onFault, onWritten, sharing };
     nodes.user = user ?? storage.notes.get(userKey);
     tabs.subscribe((message) => message.kind === 'session' && this.#switchUser(user ?? message.user));
     onWindowEvents(['online'], this.#open.signal, () => this.#endSession());
@@ -92,9 +92,11 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
   }
 
   newDatabase(template: string, id?: string): string {
-    const { onFault, sharing } = this.#components;
+    const { newNames, onFault, sharing } = this.#components;
     const { user } = this;
     const name = newSharedDatabaseName(template, user, id);
+    // With a given id, another device of the person may have made the database.
+    if (id === undefined) newNames.add(name);
     // The storage takes its writes in order, so this one comes before the first edit.
     flagDatabasePendingCreation({ ...this.#components, user }, name)
       .then(({ rights }) => rights[name] === 'new' && sharing().requestRefresh())

@@ -2,19 +2,20 @@
  * The one draft that all components of a page share for a document, for `useDraft` and `useSharedText`. With a draft each, a
  * component that mounts again would miss the keystrokes that its predecessor is still saving.
  *
- * 1. Changes that come before the draft is ready wait, and then apply to the stored document.
+ * 1. Changes that come before the device has read the document wait, and then apply to it. They do not wait for a first sync,
+ *    because only the memory has them.
  * 2. The draft closes when no component holds it and all its changes are saved.
  * 3. A failure that no component can show becomes an unhandled rejection.
  */
 
 import type { Id } from '../client/client.ts';
+import type { DocumentDraft } from '../device/database/draft.ts';
 import type { DeviceDatabase, Draft } from '../device/ports/device-types.ts';
 import { type DataSource, scopeOf } from './data-source.ts';
 
 type DraftDatabase<Body extends object> = Pick<DeviceDatabase<Body>, 'draft' | 'key' | 'subscribe' | 'sync'>;
 
 export interface DraftState<Body> extends Pick<Draft<Body>, 'error' | 'isSaved' | 'value'> {
-  /** True until the device has read the document. */
   readonly isLoading: boolean;
 }
 
@@ -37,7 +38,7 @@ export function heldDraftOf<Body extends object>(database: DraftDatabase<Body>, 
 }
 
 class HeldDraft<Body extends object> {
-  /** Undefined until it is ready. */
+  /** Undefined until the device has read the document. */
   draft: Draft<Body> | undefined;
   readonly #database: DraftDatabase<Body>;
   readonly #id: Id;
@@ -63,7 +64,7 @@ class HeldDraft<Body extends object> {
     const early = this.#early && ({ ...this.#early, _id: this.#id } as Draft<Body>['value']);
     return {
       value: this.draft?.value ?? early,
-      isLoading: !this.draft && !this.#failure,
+      isLoading: !this.#failure && (!this.draft || (!this.draft.value && this.#database.sync.isLoading)),
       isSaved: !early && (this.draft?.isSaved ?? true),
       error: this.#failure ?? this.draft?.error ?? this.#presentRefusal(),
     };
@@ -104,7 +105,7 @@ class HeldDraft<Body extends object> {
   async #open(database: DraftDatabase<Body>): Promise<void> {
     const checkPerson = personCheckOf(database);
     const draft = database.draft(this.#id);
-    await draft.ready.catch(async (error) => {
+    await ((draft as DocumentDraft<Body>).opened ?? draft.ready).catch(async (error) => {
       await draft.close();
       throw error;
     });

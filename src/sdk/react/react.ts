@@ -19,6 +19,7 @@ const connecting: SyncStatus<never> = {
   reason: undefined,
   node: undefined,
   isFilled: false,
+  isLoading: true,
   unsent: 0,
   delayed: [],
   refused: [],

@@ -25,6 +25,8 @@ export interface DeviceSyncMetadata
   readonly selectors?: readonly string[] | undefined;
   /** In a first sync: the sequence at its beginning. */
   readonly refillsFrom?: number | undefined;
+  /** In a first sync: the ids for which calls wait. The next pull asks for them, in whichever tab. Older releases ignore them. */
+  readonly lookups?: readonly string[] | undefined;
   /** Counts the occasions on which the node may have lost revisions; see lost-revisions.ts. */
   readonly comparison?: number | undefined;
   /** The sequence before the first edit that a node has taken, and that no complete pull or batch has shown. `position` does not cover it. */

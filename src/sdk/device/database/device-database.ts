@@ -14,8 +14,9 @@ import type { DeviceDatabase, SyncStatus } from '../ports/device-types.ts';
 import type { DeviceSyncContext } from '../sync/sync-link.ts';
 import { followDeviceConflicts } from './conflicts.ts';
 import { checkBodyInView, type DeviceDatabaseView } from './database-views.ts';
-import { createDeviceDocumentCalls, deviceDeadlineMsDefault } from './document-calls.ts';
+import { createDeviceDocumentCalls } from './document-calls.ts';
 import { DocumentDraft } from './draft.ts';
+import { deviceDeadlineMsDefault, waitForDocument, waitForFirstSync } from './first-sync.ts';
 import { importPouchDbRevisions } from './foreign-revisions.ts';
 import {
   checkDeviceDocumentId,
@@ -40,11 +41,12 @@ export function createDeviceDatabase<Body extends object>(
   database: OpenedDeviceDatabase<Body>,
   view: DeviceDatabaseView,
 ): DeviceDatabase<Body> & DatabaseFactsForHooks {
-  let status = database.status();
+  const presentStatus = () => ({ ...database.status(), isLoading: database.isLoading(view) });
+  let status = presentStatus();
   let hasRequestedPersistence = false;
   let lastCheck: unknown;
   database.subscribe(() => {
-    const next = database.status();
+    const next = presentStatus();
     if (!isSame(next, status)) status = next;
     // Some browsers ask the person, so this waits until there is something to lose.
     if (next.unsent === 0 || hasRequestedPersistence) return;
@@ -106,7 +108,11 @@ export function createDeviceDatabase<Body extends object>(
     setRight: async (person, right, call) => sharingCalls().setRight(person, right, call),
     setTitle: async (title, call) => sharingCalls().setTitle(title, call),
     leave: async (call) => sharingCalls().leave(call),
-    move: async (id, target, call) => sharingCalls().move(id, target, call),
+    async move(id, target, call = {}) {
+      checkDeviceDocumentId(id);
+      await waitForDocument(database, view, id, call);
+      return sharingCalls().move(id, target, call);
+    },
 
     get name() {
       return database.name;
@@ -125,6 +131,10 @@ export function createDeviceDatabase<Body extends object>(
         lastNotified = status;
         listener();
       });
+    },
+    async ready(call = {}) {
+      checkCallOptions(call);
+      await waitForFirstSync(database, view, call);
     },
     sent: (call) => until(() => status.unsent === 0, call),
     synced: (call) => until(() => status.state === 'synced', call),

@@ -11,14 +11,28 @@ import { randomHex } from '../../client/ids/random-ids.ts';
 import { idAndRevisionOf } from '../../client/input/id-and-revision.ts';
 import { checkDocumentIsJson } from '../../client/input/json-checks.ts';
 import { attachmentUrlPath } from '../../client/requests/url-paths.ts';
-import type { ChangesOptions, New, Query, WriteOptions, Written } from '../../client/types/client-types.ts';
-import { deviceEntryLiveLeaves, findRevisionInDeviceEntry, presentRevisionOf } from '../core/document-entry.ts';
+import type {
+  Call,
+  ChangesOptions,
+  New,
+  Query,
+  ReadOptions,
+  WriteOptions,
+  Written,
+} from '../../client/types/client-types.ts';
+import {
+  type DeviceDocumentEntry,
+  deviceEntryLiveLeaves,
+  findRevisionInDeviceEntry,
+  presentRevisionOf,
+} from '../core/document-entry.ts';
 import { canonicalDocumentBodyOf, parentRevisionsForEdit } from '../core/edits.ts';
 import { applyOwnEdit } from '../core/own-edits.ts';
 import { loadAttachmentContent } from '../sync/attachment-contents.ts';
 import { followDeviceChanges } from './changes.ts';
 import { followDeviceConflicts, resolvingWriteOf } from './conflicts.ts';
 import { checkBodyInView, type DeviceDatabaseView } from './database-views.ts';
+import { deviceDeadlineMsDefault, waitForDocument } from './first-sync.ts';
 import {
   checkDeviceCallOptions,
   checkDeviceDocumentId,
@@ -35,8 +49,6 @@ import type { DatabaseSharingCalls } from './sharing.ts';
 import { type IncomingDocumentWrite, parseDocumentWrite, writeDeviceDocuments } from './writes.ts';
 
 type Calls<Body extends object> = Omit<Database<Body>, keyof DatabaseSharingCalls | 'name'>;
-
-export const deviceDeadlineMsDefault = 30_000;
 
 export function createDeviceDocumentCalls<Body extends object>(
   database: OpenedDeviceDatabase<Body>,
@@ -76,10 +88,22 @@ export function createDeviceDocumentCalls<Body extends object>(
     return isUpgraded ? shown : parseStoredJson(version.body);
   }
 
-  const get: Calls<Body>['get'] = async (id, options = {}) => {
+  /** A database that is closed during the wait answers with what it has. */
+  async function arrivedEntryOf(id: string, call: Call): Promise<DeviceDocumentEntry> {
+    await waitForDocument(database, view, id, call);
+    return database.link.replica.pages.entry(id);
+  }
+
+  /** The wait for a first sync comes before the queue, where it would use up the deadlines of later calls. */
+  async function inTurn<Result>(id: string, call: Call, work: () => Promise<Result>): Promise<Result> {
     checkDeviceDocumentId(id);
-    checkDeviceCallOptions(options, 'rev conflicts');
-    const entry = await entryOf(id);
+    checkDeviceCallOptions(call);
+    await waitForDocument(database, view, id, call);
+    return writeQueue.run(id, { ...call, deadlineMs: call.deadlineMs ?? deviceDeadlineMsDefault }, work);
+  }
+
+  function read(entry: DeviceDocumentEntry, options: ReadOptions = {}) {
+    const { id } = entry;
     const [winner, ...others] = deviceEntryLiveLeaves(entry);
     const version = options.rev ? findRevisionInDeviceEntry(entry, options.rev) : winner;
     const conflicts = options.conflicts && others.length > 0 && { _conflicts: others.map(({ rev }) => rev) };
@@ -88,11 +112,15 @@ export function createDeviceDocumentCalls<Body extends object>(
     if (options.rev || conflicts) database.sideReads.noteSides(id, options.rev);
     else if (document) database.sideReads.noteWhole(document);
     return document;
-  };
+  }
 
   return {
     key: randomHex(),
-    get,
+    async get(id, options = {}) {
+      checkDeviceDocumentId(id);
+      checkDeviceCallOptions(options, 'rev conflicts');
+      return read(await arrivedEntryOf(id, options), options);
+    },
     put: (document, options) => put(document, options),
     add: async (document, options) => write(parseDocumentWrite(document), options),
     async remove(document, options) {
@@ -127,10 +155,10 @@ export function createDeviceDocumentCalls<Body extends object>(
 
     update(id, change, options = {}) {
       const store = database.writer();
-      return writeQueue.run(id, { ...options, deadlineMs: options.deadlineMs ?? deviceDeadlineMsDefault }, async () => {
+      return inTurn(id, options, async () => {
         for (;;) {
           checkDeviceCallOptions(options);
-          const now = await get(id);
+          const now = read(await entryOf(id));
           const next = await change(now);
           if (next === undefined) return now;
           try {
@@ -151,7 +179,7 @@ export function createDeviceDocumentCalls<Body extends object>(
       checkDocumentIsJson(given);
       const patch = rethrowAsRequestError(() => parsePatch(JSON.parse(JSON.stringify(given ?? null))));
       const store = database.writer();
-      return writeQueue.run(id, { ...options, deadlineMs: options.deadlineMs ?? deviceDeadlineMsDefault }, async () => {
+      return inTurn(id, options, async () => {
         for (;;) {
           const [winner] = deviceEntryLiveLeaves(await entryOf(id));
           if (!winner) throw documentNotFoundError(id);
@@ -217,7 +245,8 @@ export function createDeviceDocumentCalls<Body extends object>(
     async attachment(id, name, options = {}) {
       checkDeviceCallOptions(options, 'range onProgress');
       attachmentUrlPath(id, name);
-      const stub = deviceEntryLiveLeaves(await entryOf(id))[0]?.attachments?.find((each) => each.name === name);
+      const [winner] = deviceEntryLiveLeaves(await arrivedEntryOf(id, options));
+      const stub = winner?.attachments?.find((each) => each.name === name);
       if (!stub) return;
       const content = await loadAttachmentContent(database.link, id, stub, options);
       return content.slice(options.range?.start, options.range?.end, stub.contentType);

@@ -17,6 +17,7 @@ import type { Draft } from '../ports/device-types.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
 import { checkBodyInView, type DeviceDatabaseView } from './database-views.ts';
 import { journalDraftSaves, readJournaledDraftSaves } from './draft-save-journal.ts';
+import { waitForDocument } from './first-sync.ts';
 import { validateAndSerializeDocument } from './input-checks.ts';
 import type { OpenedDeviceDatabase } from './open-device-database.ts';
 
@@ -27,6 +28,8 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
   error: Error | undefined;
   /** For `SharedText`: whether the replica has lost the revision that `value` had before, as by a purge. */
   isErased = false;
+  /** For the hooks: the draft shows what the device has. Saves wait only for this, and not for a first sync. */
+  readonly opened: Promise<void>;
   readonly ready: Promise<void>;
   readonly #database: OpenedDeviceDatabase<Body>;
   readonly #view: DeviceDatabaseView;
@@ -62,8 +65,11 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
     );
     // When a tab is closed, WebKit may end its process before `pagehide`.
     onWindowEvents(['beforeunload', 'pagehide', 'visibilitychange'], signal, () => this.#journal());
-    this.ready = database.loaded().then(() => this.#begin());
-    this.#lastSave = Promise.allSettled([this.ready]);
+    this.opened = database.loaded().then(() => this.#begin());
+    this.ready = Promise.all([this.opened, waitForDocument(database, view, id, {})]).then(() => undefined);
+    this.#lastSave = Promise.allSettled([this.opened]);
+    // A program that does not await `ready` learns of the failure from its first save.
+    void Promise.allSettled([this.ready]);
   }
 
   get isSaved(): boolean {

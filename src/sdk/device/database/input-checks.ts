@@ -10,13 +10,13 @@ import { canonicalDocumentBodyOf, encodeUtf8 } from '../core/edits.ts';
 
 /** As on a node that has the default limits. */
 const documentBytesMax = 8_000_000;
-const idBytesMax = 7_168;
+export const deviceIdBytesMax = 7_168;
 const unknownField = /^_(?!(id|rev|deleted|attachments|conflicts|revisions)$)/;
 
 export function checkDeviceDocumentId(id: string): void {
-  if (typeof id === 'string' && (id[0] === '_' || /\p{Cs}/u.test(id) || encodeUtf8(id).length > idBytesMax))
+  if (typeof id === 'string' && (id[0] === '_' || /\p{Cs}/u.test(id) || encodeUtf8(id).length > deviceIdBytesMax))
     throw invalidCallError(
-      `On a device, an id is Unicode of at most ${idBytesMax} bytes, and not "_…".`,
+      `On a device, an id is Unicode of at most ${deviceIdBytesMax} bytes, and not "_…".`,
       'illegal_docid',
     );
   documentUrlPath(id);

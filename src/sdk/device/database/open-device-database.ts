@@ -8,6 +8,7 @@ import { clientDatabaseUrlPath } from '../../client/requests/url-paths.ts';
 import { onAbort } from '../../client/requests/waiting.ts';
 import type { Doc } from '../../client/types/client-types.ts';
 import { hasUnsentRevisions, type RefusedDocumentVersion } from '../core/document-entry.ts';
+import type { DeviceSyncMetadata } from '../core/pages.ts';
 import { unsentEditsFingerprint } from '../core/push-outbox.ts';
 import { onWindowEvents } from '../ports/browser.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
@@ -34,6 +35,8 @@ export interface DeviceComponents
   readonly tabs: BrowserTabCoordinator;
   /** The open databases of this tab. */
   readonly opened: Set<OpenedDeviceDatabase<unknown>>;
+  /** The databases to which this tab has given a random name, until their first sync. No node has documents of them. */
+  readonly newNames: Set<string>;
   /** Sharing asks the nodes for the person's list of databases, so it starts with its first use. */
   readonly sharing: () => DeviceSharingManager;
 }
@@ -46,6 +49,9 @@ export function signedOutError(outcome: RequestError['writeOutcome']): RequestEr
 
 /** The options that all views of a database share. */
 const replicaOptionNames = ['attachments', 'create', 'resolver', 'upgrade'] as const;
+
+/** Calls stop waiting for a first sync that has stored nothing for so long. */
+const stallMs = 5_000;
 
 /** Listeners get the ids that have changed, which are none when only the status has. */
 export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly string[]> {
@@ -62,6 +68,8 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   name!: string;
   link!: DeviceSyncContext;
   isClosed = false;
+  /** The first sync has stored nothing for {@link stallMs}. */
+  isStalled = false;
   readonly #components: DeviceComponents;
   readonly #options: Pick<DatabaseOptions<Body>, (typeof replicaOptionNames)[number]> = {};
   /** The JSON of the selectors that this tab and others have asked for. An empty text stands for all documents. */
@@ -69,6 +77,9 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   readonly #refused = new WeakMap<RefusedDocumentVersion, Refused<Body>>();
   #isDisposed = false;
   #loopStatus!: SyncLoopStatus;
+  /** As of the replica's last whole step. In the middle of one, its facts may be ahead of its entries. */
+  #facts!: DeviceSyncMetadata;
+  #stallTimer: ReturnType<typeof setTimeout> | undefined;
   #loading: Promise<void> | undefined;
   #running: AbortController | undefined;
 
@@ -117,8 +128,16 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     const catchUp = () => replica.catchUp().catch(onFault);
     onAbort(
       signal,
-      replica.subscribe((ids) => this.notify(ids)),
+      replica.subscribe((ids) => {
+        if (replica.pages.facts.position !== this.#facts.position) this.#noteProgress();
+        this.#facts = replica.pages.facts;
+        if (this.#facts.position) this.#components.newNames.delete(this.givenName);
+        this.notify(ids);
+      }),
     );
+    onAbort(signal, () => clearTimeout(this.#stallTimer));
+    this.#facts = replica.pages.facts;
+    this.#noteProgress();
     onAbort(
       signal,
       tabs.subscribe((message) => {
@@ -245,7 +264,16 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     return new RequestError(editStatus, edit.error, `"${edit.id}": ${edit.reason}`, 'unknown');
   }
 
-  status(): SyncStatus<Body> {
+  /** Whether a first sync can still bring documents of the view. A wider selector has a first sync of its own. */
+  isLoading({ selector }: DeviceDatabaseView): boolean {
+    const { isFull, lost } = this.link.replica;
+    if (this.isClosed || isFull || lost || this.#components.newNames.has(this.givenName)) return false;
+    // Another tab may report `synced` before this one has read its pull.
+    const isConnected = ['connecting', 'syncing', 'synced'].includes(this.#loopStatus.state);
+    return isConnected && !hasSyncedSelectors(this.#facts, [JSON.stringify(selector) ?? '']);
+  }
+
+  status(): Omit<SyncStatus<Body>, 'isLoading'> {
     const { replica } = this.link;
     const { node, state } = this.#loopStatus;
     const answered = new Set(this.#loopStatus.answered);
@@ -255,12 +283,11 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     ).length;
     const delayed = this.#loopStatus.delayed?.filter(({ id }) => hasUnsentRevisions(replica.pages.entry(id))) ?? [];
     const reason = this.#loopStatus.reason ?? delayed[0]?.reason;
-    const { isFilled = false, position, refillsFrom, selectors = [''] } = replica.pages.facts;
+    const { isFilled = false, position, refillsFrom } = replica.pages.facts;
     // Another tab may report `synced` before it has heard of this tab's selectors, or before this tab has read its pull.
-    const isPart = selectors[0] && !this.#selectors.every((each) => selectors.includes(each));
+    const isPart = !hasSyncedSelectors(replica.pages.facts, this.#selectors);
     const differs = unsent > 0 || refillsFrom !== undefined || open.some(({ isStale }) => isStale);
-    const isBusy =
-      state === 'synced' ? differs || isPart || !isFilled : state === 'connecting' && position && !isFilled;
+    const isBusy = state === 'synced' ? differs || isPart : state === 'connecting' && position && !isFilled;
     const refused = open
       .filter((entry) => entry.refused)
       .flatMap(({ id, refused }) =>
@@ -355,10 +382,24 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     });
   }
 
+  #noteProgress(): void {
+    this.isStalled = false;
+    clearTimeout(this.#stallTimer);
+    if (hasSyncedSelectors(this.link.replica.pages.facts, this.#selectors)) return;
+    this.#stallTimer = setTimeout(() => {
+      this.isStalled = true;
+      this.notify([]);
+    }, stallMs);
+  }
+
   #setLoopStatus(loopStatus: SyncLoopStatus): void {
     this.#loopStatus = loopStatus;
     this.notify([]);
   }
+}
+
+function hasSyncedSelectors({ isFilled = false, selectors = [''] }: DeviceSyncMetadata, wanted: readonly string[]) {
+  return isFilled && (!selectors[0] || wanted.every((each) => selectors.includes(each)));
 }
 
 /** Begins the key in `storage.notes` for each database that a person has opened, in whichever tab. */

@@ -42,7 +42,8 @@ interface LocalWrite extends WriteOptions {
 
 export interface ClientCallsOnDevice<Body extends object> extends Pick<Database<Body>, keyof Database<Body>> {
   /**
-   * The document as this device has it, with its unsent edits. Undefined when there is none or it is deleted.
+   * The document as this device has it, with its unsent edits. Undefined when there is none or it is deleted. While a first
+   * sync can still bring the document, the call waits for it, at most as long as `ready`. So do `update`, `patch` and `attachment`.
    * @example const note = await notes.get('hello');
    */
   get(id: Id, options?: LocalRead): Promise<Doc<Body> | undefined>;

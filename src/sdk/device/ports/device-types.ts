@@ -161,7 +161,7 @@ export interface Refused<Body> {
   readonly reason: string;
 }
 
-/** It is the same in all tabs. Each change makes a new object. */
+/** It is the same in all tabs that have the same selector. Each change makes a new object. */
 export interface SyncStatus<Body> {
   readonly state: SyncState;
   /** The cause of `offline`, `signed-out`, `denied`, `full` or `needs-reload`, or of a `syncing` that is held up. */
@@ -170,6 +170,11 @@ export interface SyncStatus<Body> {
   readonly node: string | undefined;
   /** Whether the first sync has ended, now or at an earlier visit. */
   readonly isFilled: boolean;
+  /**
+   * Whether a first sync, also that of a wider selector, can still bring documents. Until then a missing document may exist.
+   * It is false while the device is offline, signed out, denied or closed, and for a database with a new random name.
+   */
+  readonly isLoading: boolean;
   /** The number of documents with edits that no node has. */
   readonly unsent: number;
   readonly delayed: readonly Delayed[];
@@ -185,6 +190,7 @@ export type Permission = { readonly allowed: true } | { readonly allowed: false;
 export interface Draft<Body> extends Watched {
   /** The document with all changes. Undefined until `ready`, and while there is no such document. Each change makes a new object. */
   readonly value: (Body & { readonly _id: Id }) | undefined;
+  /** Resolves when the device has read the document. It waits for a first sync as `get` does. */
   readonly ready: Promise<void>;
   /** Whether all changes are in the replica. */
   readonly isSaved: boolean;
@@ -214,6 +220,11 @@ export interface ForeignRevision {
 export interface DeviceDatabase<Body extends object> extends ClientCallsOnDevice<Body>, Watched {
   /** The status of this database's sync. */
   readonly sync: SyncStatus<Body>;
+  /**
+   * Waits while `sync.isLoading`. It also resolves at the deadline, and when the first sync has stored nothing for five seconds.
+   * @example await notes.ready(); const first = await notes.find({}).page();
+   */
+  ready(options?: Call): Promise<void>;
   /**
    * Waits until a node has taken or refused all edits.
    * @throws at the deadline: a RequestError for a denial or a delayed edit, StorageFullError, or else NoAnswerError. It throws at

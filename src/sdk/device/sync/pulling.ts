@@ -31,6 +31,8 @@ interface PullRequest {
 const idsMax = 1_000;
 /** A browser takes its time for each transaction, so the lines of several checkpoints are stored together. */
 const storedLength = 390_000;
+/** On a slow line the pull stores this often, so that waiting calls see its progress. */
+const storeIntervalMs = 1_000;
 
 /** Gives whether there is more to pull now. @param onAnswer is called before anything of an answer is stored */
 export async function pullDocumentsIntoDevice(
@@ -44,13 +46,13 @@ export async function pullDocumentsIntoDevice(
     await link.createIfNew?.().catch((error) => {
       if (!hasHttpStatus(error, 429, 503)) throw error;
     });
-  const ids = replica
+  const doubted = replica
     .pending()
     .filter((entry) => entry.isStale || awaitsAnswerById(entry))
     .sort((a, b) => Number(awaitsAnswerById(b)) - Number(awaitsAnswerById(a)))
-    .slice(0, idsMax)
     .map(({ id }) => id);
-  const { position } = replica.pages.facts;
+  const { lookups = [], position } = replica.pages.facts;
+  const ids = [...new Set([...lookups, ...doubted])].slice(0, idsMax);
   const body = {
     user: replica.options.user,
     position,
@@ -98,7 +100,10 @@ async function store(
   let checkpoint: SyncCheckpointLine | undefined;
   let end: SyncCheckpointLine['end'];
   let [asked, checkpointedCount, length] = [ids.length, 0, 0];
+  let storedMs = Date.now();
   const arrived: SyncedDocument[] = [];
+  /** A call waits for a document that the device lacks, and the rest of this answer may be long. */
+  const hasNewLookup = () => ids.length < idsMax && replica.pages.facts.lookups?.some((id) => !ids.includes(id));
 
   /** Stores the documents before the last checkpoint. False when another tab has pulled or emptied the replica meanwhile. */
   async function storeUpToCheckpoint(): Promise<boolean> {
@@ -119,6 +124,7 @@ async function store(
     }, 'relaxed');
     ({ position } = pulled);
     progress.reached = 'progress';
+    storedMs = Date.now();
     return fits;
   }
 
@@ -137,7 +143,8 @@ async function store(
         await replica.loadRule(line.rule);
       } else {
         [checkpoint, checkpointedCount] = [line, arrived.length];
-        if ((line.end || length >= storedLength) && !(await storeUpToCheckpoint())) return 'more';
+        const isDue = line.end || length >= storedLength || Date.now() - storedMs >= storeIntervalMs;
+        if (isDue && (!(await storeUpToCheckpoint()) || (!line.end && hasNewLookup()))) return 'more';
         ({ end } = line);
         progress.last = line;
       }
