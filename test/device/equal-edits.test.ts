@@ -1,16 +1,9 @@
-/**
- * Edits that equal another edit, or an earlier value, must stay like any other. docs/concepts/known-defects.md lists those that get
- * lost, and their remedies.
- */
+/** Edits that equal another edit, or an earlier value, must stay like any other, and equal sides must bother nobody. */
 
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
-import { runBackupCommand } from '../../src/tools/cli/backup.ts';
-import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
-import { knownDefect } from '../support/known-defect.ts';
+import { expect, it } from 'vitest';
+import { collect } from '../client/scene.ts';
 import { LoneNode } from './lone-node.ts';
+import { pullsOnly, strategies } from './ruled-world.ts';
 import { type Note, patch } from './world.ts';
 
 type Settings = Parameters<LoneNode['client']['createDatabase']>[1];
@@ -24,36 +17,32 @@ async function openNotes(settings: Settings = {}) {
   return { world, values, atNode: world.client.database<Note>('notes') };
 }
 
-const holds = (expectRight: () => void) => expectRight();
+it.each([{}, { strategy: 'multi-leader', resolver: 'merge' }, { fields }] as const)(
+  'keeps an offline edit that somebody else has made too, and has taken back: %j',
+  async (settings) => {
+    const { world, values, atNode } = await openNotes(settings);
+    await atNode.put({ _id: 'job', n: 0 });
+    const [ann, ben] = [world.phone('notes'), world.phone('notes')];
+    await Promise.all([ann.notes.synced(), ben.notes.synced()]);
+    await ben.offline(async () => {
+      for (const value of [1, 0]) {
+        await ann.notes.update('job', patch({ n: value }));
+        await ann.notes.sent();
+      }
+      await expect.poll(async () => (await atNode.get('job'))?._rev).toMatch(/^3-/);
+      await ben.notes.update('job', patch({ n: 1 }));
+    });
+    await ben.notes.sent();
+    expect((await values()).sort()).toEqual('fields' in settings ? [1] : [0, 1]);
+    expect(ben.notes.sync.refused).toEqual([]);
+  },
+);
 
 it.each([
-  { what: 'known defect:', settings: {}, mark: knownDefect },
-  { what: 'with `fields`', settings: { fields }, mark: holds },
-])('$what keeps an offline edit that somebody else has made too, and has taken back', async ({ mark, settings }) => {
-  const { world, values, atNode } = await openNotes(settings);
-  await atNode.put({ _id: 'job', n: 0 });
-  const [ann, ben] = [world.phone('notes'), world.phone('notes')];
-  await Promise.all([ann.notes.synced(), ben.notes.synced()]);
-  await ben.offline(async () => {
-    for (const value of [1, 0]) {
-      await ann.notes.update('job', patch({ n: value }));
-      await ann.notes.sent();
-    }
-    await expect.poll(async () => (await atNode.get('job'))?._rev).toMatch(/^3-/);
-    await ben.notes.update('job', patch({ n: 1 }));
-  });
-  await ben.notes.sent();
-  if (settings.fields) await expect.poll(values).toHaveLength(1);
-  const kept = await values();
-  mark(() => expect(kept).toContain(1));
-  expect(ben.notes.sync.refused).toEqual([]);
-});
-
-it.each([
-  { what: 'known defect:', settings: {}, syncsFirst: false, mark: knownDefect },
-  { what: 'after `synced()`', settings: {}, syncsFirst: true, mark: holds },
-  { what: 'with `fields`', settings: { fields }, syncsFirst: false, mark: holds },
-])("$what keeps a new device's document that equals the first revision of a deleted one", async (row) => {
+  { settings: {}, syncsFirst: false },
+  { settings: {}, syncsFirst: true },
+  { settings: { fields }, syncsFirst: false },
+])("keeps a new device's document that equals the first revision of a deleted one: %j", async (row) => {
   const { world, atNode } = await openNotes(row.settings);
   const ann = world.phone('notes');
   await ann.notes.put({ _id: 'job', n: 0 });
@@ -64,25 +53,71 @@ it.each([
   await (row.syncsFirst ? ben.notes.synced().then(create) : ben.offline(create));
   await ben.notes.sent();
   expect(ben.notes.sync.refused).toEqual([]);
-  const job = await atNode.get('job');
-  row.mark(() => expect(job).toBeDefined());
+  expect(await atNode.get('job')).toBeDefined();
 });
 
-it('known defect: restores no deletion over a document that was written anew with the same content', async () => {
-  const { world, atNode } = await openNotes();
-  const directory = await mkdtemp(join(tmpdir(), 'tercet-equal-edits-'));
-  onTestFinished(() => rm(directory, { recursive: true }));
-  const fileAndNode = [join(directory, 'notes.backup'), '--url', world.node.url];
-  await world.post('/notes', { _id: 'job', n: 0 });
-  await atNode.remove((await atNode.get('job'))!);
-  expect(await runBackupCommand(fileAndNode)).toBe(0);
+it.each(strategies)('leaves one side of equal edits, also for plain HTTP: %s', async (strategy) => {
+  const { world, values, atNode } = await openNotes({ strategy });
+  await atNode.put({ _id: 'job', n: 0 });
+  const [ann, ben] = [world.phone('notes'), world.phone('notes')];
+  await Promise.all([ann.notes.synced(), ben.notes.synced()]);
+  await ben.offline(async () => {
+    for (const { notes } of [ben, ann]) await notes.update('job', patch({ n: 1 }));
+    await ann.notes.sent();
+    await ann.device.close();
+  });
+  await expect.poll(async () => (await atNode.get('job'))?._rev).toMatch(/^3-/);
+  await expect.poll(values).toEqual([1]);
+  expect(await collect(ben.notes.conflicts())).toEqual([]);
+});
 
-  await world.client.deleteDatabase('notes');
-  await world.client.createDatabase('notes');
-  await world.post('/notes', { _id: 'job', n: 0 });
-  expect(await runRestoreCommand(fileAndNode)).toBe(0);
-  const job = await atNode.get('job');
-  knownDefect(() => expect(job).toBeDefined());
+/** Equal sides at the node, whose authors have gone. */
+async function withUnjoinedSides() {
+  const { world, values } = await openNotes();
+  const docs = ['a', 'b'].map((digest) => ({ _id: 'job', n: 1, _revisions: { start: 2, ids: [digest, 'o'] } }));
+  await world.post('/notes/_bulk_docs', { new_edits: false, docs });
+  const ann = world.phone('notes');
+  await ann.notes.synced();
+  return { values, ann };
+}
+
+it('shows no conflict between equal sides of other people, and an edit follows both', async () => {
+  const { values, ann } = await withUnjoinedSides();
+  expect(await collect(ann.notes.conflicts())).toEqual([]);
+  expect(await values()).toEqual([1, 1]);
+  await ann.notes.update('job', patch({ n: 2 }));
+  await ann.notes.sent();
+  expect(await values()).toEqual([2]);
+});
+
+it('deletes only the side that a program names, if that is not the shown one', async () => {
+  const { values, ann } = await withUnjoinedSides();
+  await ann.notes.remove({ _id: 'job', _rev: '2-a' });
+  await ann.notes.sent();
+  expect(await values()).toEqual([1]);
+});
+
+it.each(['Ann', 'plain HTTP'])('does not bring equal sides back that were deleted by %s', async (deleter) => {
+  const { world, values, atNode } = await openNotes();
+  await atNode.put({ _id: 'job', n: 0 });
+  const [ann, ben] = [world.phone('notes'), world.phone('notes')];
+  await Promise.all([ann.notes.synced(), ben.notes.synced()]);
+  // Ben's edit reaches the node, and his join of the sides does not.
+  const first = (await atNode.get('job'))!;
+  await ben.notes.update('job', patch({ n: 1 }));
+  await ben.notes.sent();
+  ben.line.fetch = (url, init) => pullsOnly(url, () => world.fetch(url, init));
+  const _revisions = { start: 2, ids: ['a', first._rev.slice(2)] };
+  await world.post('/notes/_bulk_docs', { new_edits: false, docs: [{ _id: 'job', n: 1, _revisions }] });
+  await expect.poll(() => ben.notes.sync.unsent).toBe(1);
+  await expect.poll(() => ann.notes.get('job', { rev: '2-a' })).toBeDefined();
+  const notes = deleter === 'Ann' ? ann.notes : atNode;
+  await notes.remove((await notes.get('job'))!);
+  await expect.poll(values).toEqual([]);
+  await expect.poll(() => ben.notes.get('job')).toBeUndefined();
+  ben.line.fetch = world.fetch;
+  await ben.notes.synced();
+  expect(await values()).toEqual([]);
 });
 
 it('keeps a document that a device created again with its first value, beside an offline edit', async () => {

@@ -53,7 +53,6 @@ export const excuses = [
   'a concurrent write won',
   'the former leader had not returned',
   'a merge outlived the deletion',
-  'an equal edit was replaced',
   'PouchDB passed a revision on without its tallies',
   'the edit waits in quarantine',
   'the document was purged',

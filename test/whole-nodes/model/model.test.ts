@@ -235,7 +235,7 @@ describe('the model of a task', () => {
       const [read, made] = turn.split(' ').map(revisionOf);
       const write = documents.begin('change', read!._rev ? read! : { _id: 'task' });
       documents.end(write, 'acknowledged');
-      return { write, state: made!.state, rev: made!._rev };
+      return { write, state: made!.state };
     });
     return judgeTask(documents, turns, live.map(revisionOf));
   }
@@ -247,10 +247,8 @@ describe('the model of a task', () => {
     expect(() => judge(['1-open 2-deleted'], ['1-open'])).toThrow(breaks('deleted revisions stay deleted'));
   });
 
-  it('excuses an equal edit only if it was the same revision', () => {
-    const story = ['1-open 2-done', '2-done 3-open'];
-    expect(judge([...story, '1-open 2-done'], ['3-open'])).toEqual(['an equal edit was replaced']);
-    expect(() => judge([...story, '1-open 2-done-b'], ['3-open'])).toThrow(loss);
+  it('notices the loss of an edit that somebody else has made too, and has taken back', () => {
+    expect(() => judge(['1-open 2-done', '2-done 3-open', '1-open 2-done'], ['3-open'])).toThrow(loss);
   });
 
   it('notices a lost return to the first state after two equal creations', () => {

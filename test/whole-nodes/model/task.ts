@@ -14,8 +14,6 @@ export const taskIdPrefix = 'task-';
 export interface Turn {
   readonly write: Write;
   readonly state: 'open' | 'done' | 'deleted';
-  /** Undefined: the write has failed, or its answer is lost. */
-  readonly rev: string | undefined;
 }
 
 /** @param turns in their order @param live the live leaves of the task @returns the excuses that the task needs */
@@ -38,10 +36,7 @@ export function judgeTask(documents: Documents, turns: readonly Turn[], live: re
   });
 }
 
-function excuseOf(documents: Documents, { rev, state, write }: Turn, others: readonly Turn[]): Excuse | undefined {
-  // Somebody had replaced this very revision before the turn made it.
-  const hasReplacedTwin = others.some((other) => other.write.read._rev === rev);
-  if (hasReplacedTwin && !documents.hasFields) return 'an equal edit was replaced';
+function excuseOf(documents: Documents, { state, write }: Turn, others: readonly Turn[]): Excuse | undefined {
   const rivals = others.filter((other) => other.state !== state).map((other) => other.write);
   const isOverruled = rivals.some((rival) => !mustKnow(rival, write) && documents.mayOverrule(rival, write));
   return isOverruled ? 'a concurrent write won' : undefined;

@@ -39,7 +39,7 @@ async function takeTurn(
   else device.expectSynced(write);
   const rev = result instanceof Error ? undefined : result.rev;
   world.say(`${device?.who ?? person}: ${write.token} makes ${name}/${_id} ${base._rev} ${state}: ${rev ?? result}`);
-  return { write, state, rev };
+  return { write, state };
 }
 
 export const step: Step = {

@@ -22,18 +22,19 @@ import {
   deviceEntryLiveLeaves,
   findRevisionInDeviceEntry,
   liveLeavesKeyOf,
-  versionInDeviceEntry,
 } from './document-entry.ts';
-import { addUnsentRevision, decodeUtf8 } from './edits.ts';
+import { addUnsentMerge, addUnsentRevision } from './edits.ts';
+import { joinOwnEqualSides } from './equal-sides.ts';
 import { deviceHistoryReaderOf, toResolvableLeaf } from './history-reader.ts';
 
 export function resolveDeviceConflict(entry: DeviceDocumentEntry, context: DeviceWriteContext): DeviceDocumentEntry {
   const { digest, rule, rules } = context;
+  if (!rule) return joinOwnEqualSides(entry, context);
   const sides = deviceEntryLiveLeaves(entry);
   // Where nodes merge nothing, only this device can end a late merge of the sides that it has deleted.
   const deletions = entry.versions.filter(({ endsAll, isOwn }) => endsAll && isOwn && sides.length > 0);
   const isConcerned = entry.isParty || [...sides, ...deletions].some(({ isOwn }) => isOwn);
-  if (!rule || sides.length + deletions.length < 2 || !isConcerned) return entry;
+  if (sides.length + deletions.length < 2 || !isConcerned) return entry;
   if (entry.keptApart === liveLeavesKeyOf(entry)) return entry;
   // Only a node can give tallies to field versions that were made without the rules, because it has those of their ancestors.
   const lacksTallies = ({ marks, rev }: DeviceDocumentVersion) =>
@@ -47,12 +48,7 @@ export function resolveDeviceConflict(entry: DeviceDocumentEntry, context: Devic
     const tombstone = { parents: [side], deleted: true, body: '{}' };
     return addUnsentRevision(before, derivedTombstoneIdOf(side, digest), tombstone, context, {});
   };
-  const add = (before: DeviceDocumentEntry, { body, marks: fieldVersions, ...merge }: MultiParentRevision) => {
-    const parents = merge.parents.map((parent) => versionInDeviceEntry(before, parent));
-    const { ms, node, user } = parents[0]!;
-    const more = { marks: fieldVersions, ms, node, user, isOwn: parents.some(({ isOwn }) => isOwn) };
-    return addUnsentRevision(before, merge.revision, { ...merge, body: decodeUtf8(body) }, context, more);
-  };
+  const add = (before: DeviceDocumentEntry, merge: MultiParentRevision) => addUnsentMerge(before, merge, context);
   for (const some of rule === 'merge' || sides.length < 2 ? [sides] : rule.candidateSideSetsToMerge(sides)) {
     const resolution = mergeConflictingLeaves({
       rule,

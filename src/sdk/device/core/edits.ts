@@ -1,4 +1,4 @@
-/** Makes the revisions for local writes and merges in the browser's offline replica, with the ids a node would give. */
+/** Makes the revisions for local writes and merges in the browser's offline replica. */
 
 import type { AttachmentStub } from '../../../core/document/document.ts';
 import { deriveRevisionId, normalizeRevisionParents, type RevisionId } from '../../../core/document/graph/revision.ts';
@@ -11,6 +11,7 @@ import {
 } from '../../../core/document/graph/revision-graph.ts';
 import { canonicalJson } from '../../../core/document/json/canonical-json.ts';
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
+import type { MultiParentRevision } from '../../../core/document/merge/conflict-resolution.ts';
 import type { KnownWrite } from '../../../core/document/merge/edit-field-versions.ts';
 import { revisionDigestUnderRules } from '../../../core/document/merge/field-rule-flags.ts';
 import { fieldVersionsForLocalEdit } from '../../../core/document/merge/recorded-field-versions.ts';
@@ -22,6 +23,7 @@ import {
   findRevisionInDeviceEntry,
   recordsFieldVersions,
   replaceDeviceEntryGraph,
+  versionInDeviceEntry,
 } from './document-entry.ts';
 import { deviceHistoryReaderOf } from './history-reader.ts';
 
@@ -89,15 +91,27 @@ export function applyDeviceEdit(
     });
   }
   const attachmentDigests = attachments.map(({ blob, name }) => [name, blob] as const);
-  // A node checks the id of a revision with several parents, and could not with a key.
-  const idempotencyKey = (context.isTimed || rules) && parents.length < 2 ? writer : undefined;
+  // The key makes two people's equal edits two revisions. A node checks the id of one with several parents, and could not with a key.
+  const idempotencyKey = parents.length < 2 ? writer : undefined;
   // An edit without field versions must not have the flag, so that a node derives them.
   const flagged = revisionDigestUnderRules(digest, recordsFieldVersions(context) ? rules : undefined);
   const rev = deriveRevisionId({ parents, deleted, body, attachmentDigests, idempotencyKey }, flagged);
   return { entry: addUnsentRevision(entry, rev, { ...wanted, body: decodeUtf8(body) }, context), rev };
 }
 
-/** Adds a revision that was made here. A merge brings its field versions, and the author of the side that it continues. */
+/** A merge brings its field versions, and has the author of the side that it continues. */
+export function addUnsentMerge(
+  entry: DeviceDocumentEntry,
+  { body, marks, ...merge }: MultiParentRevision,
+  context: DeviceWriteContext,
+): DeviceDocumentEntry {
+  const parents = merge.parents.map((parent) => versionInDeviceEntry(entry, parent));
+  const { ms, node, user } = parents[0]!;
+  const more = { marks, ms, node, user, isOwn: parents.some(({ isOwn }) => isOwn) };
+  return addUnsentRevision(entry, merge.revision, { ...merge, body: decodeUtf8(body) }, context, more);
+}
+
+/** Adds a revision that was made here. */
 export function addUnsentRevision(
   entry: DeviceDocumentEntry,
   rev: RevisionId,

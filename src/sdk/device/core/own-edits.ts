@@ -14,6 +14,7 @@ import {
   findRevisionInDeviceEntry,
 } from './document-entry.ts';
 import { applyDeviceEdit, type DeviceEdit, type DeviceEditResult } from './edits.ts';
+import { withJoinedParents } from './equal-sides.ts';
 import { findOverwrittenSides } from './own-values.ts';
 import { recordReturnedValues } from './returned-values.ts';
 import { withUpgradedParents } from './upgraded-parents.ts';
@@ -26,7 +27,8 @@ export function applyOwnEdit(
   given: DeviceEdit,
   context: DeviceWriteContext,
 ): DeviceEditResult {
-  const [entry, edit] = withUpgradedParents(recordReturnedValues(stored, context), given, context);
+  const joined = withJoinedParents(recordReturnedValues(stored, context), given, context);
+  const [entry, edit] = withUpgradedParents(...joined, context);
   const { deleted, parents } = edit;
   const parent = findRevisionInDeviceEntry(entry, parents[0]);
   const changes = parent && !deleted ? listChangedFields(writableFieldsOf(parent), writableFieldsOf(edit)) : [];

@@ -7,6 +7,8 @@ import type { Database } from '../../client/client.ts';
 import { invalidCallError } from '../../client/client-errors.ts';
 import type { Call, Conflict } from '../../client/types/client-types.ts';
 import { type DeviceDocumentEntry, deviceEntryLiveLeaves, findRevisionInDeviceEntry } from '../core/document-entry.ts';
+import { distinctSidesOf } from '../core/equal-sides.ts';
+import type { DeviceSyncMetadata } from '../core/pages.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
 import { compileDeviceSelector } from './compiled-query.ts';
 import type { OpenedDeviceDatabase } from './open-device-database.ts';
@@ -22,20 +24,24 @@ export async function* followDeviceConflicts<Body>(
   const isInView = (entry: DeviceDocumentEntry) =>
     !ofView || deviceEntryLiveLeaves(entry).some((side) => matches(database.documentOf(entry.id, side)));
   let previous: Map<DeviceDocumentEntry, Conflict<Body>> | undefined;
-  for await (const [{ pending }] of watchChangedDocumentIds(database, call)) {
+  for await (const [{ facts, pending }] of watchChangedDocumentIds(database, call)) {
     const entries = [...pending.values()]
-      .filter((entry) => entry.sides > 1 && isInView(entry))
+      .filter((entry) => distinctSidesOf(entry, facts).length > 1 && isInView(entry))
       .sort((a, b) => b.sequence! - a.sequence!);
     if (previous?.size === entries.length && entries.every((entry) => previous?.has(entry))) continue;
-    previous = new Map(entries.map((entry) => [entry, previous?.get(entry) ?? conflictOf(database, entry)]));
+    previous = new Map(entries.map((entry) => [entry, previous?.get(entry) ?? conflictOf(database, entry, facts)]));
     yield [...previous.values()];
   }
 }
 
-function conflictOf<Body>(database: OpenedDeviceDatabase<Body>, entry: DeviceDocumentEntry): Conflict<Body> {
+function conflictOf<Body>(
+  database: OpenedDeviceDatabase<Body>,
+  entry: DeviceDocumentEntry,
+  facts: DeviceSyncMetadata,
+): Conflict<Body> {
   const { id } = entry;
   database.sideReads.noteSides(id);
-  const sides = deviceEntryLiveLeaves(entry);
+  const sides = distinctSidesOf(entry, facts);
   const base = findRevisionInDeviceEntry(entry, conflictAncestorOf(parseRevisionHistory(entry.history))[0]);
   const toPublicValue = ({ kind, ...field }: FieldValueOrMissing) => field;
   return {
@@ -71,13 +77,15 @@ export async function resolvingWriteOf<Body extends object>(
   const document = 'merged' in choice ? choice.merged : sides.find(({ rev }) => rev === choice.keep)?.document;
   if (!document) throw invalidCallError('`keep` must be one of the sides.');
   const incoming = parseDocumentWrite({ ...document, _id: id, _rev: sides[0]?.rev });
-  const entry = (await database.loaded()).pages.entry(id);
+  const { pages } = await database.loaded();
+  const entry = pages.entry(id);
   // The stored text of a side has its long numbers unrounded.
   const { body } = ('keep' in choice && findRevisionInDeviceEntry(entry, choice.keep)) || incoming;
-  const seen = String(sides.map(({ rev }) => rev).sort());
-  const seenSidesOf = (present: DeviceDocumentEntry) => {
-    const revisions = deviceEntryLiveLeaves(present).map(({ rev }) => rev);
-    return String(revisions.toSorted()) === seen ? revisions : undefined;
-  };
+  const keyOf = (some: readonly { readonly rev: string }[]) => String(some.map(({ rev }) => rev).sort());
+  const seen = keyOf(sides);
+  const seenSidesOf = (present: DeviceDocumentEntry) =>
+    keyOf(distinctSidesOf(present, pages.facts)) === seen
+      ? deviceEntryLiveLeaves(present).map(({ rev }) => rev)
+      : undefined;
   return { ...incoming, body, seenSidesOf };
 }
