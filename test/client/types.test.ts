@@ -7,6 +7,7 @@ import {
   connect,
   type Database,
   type Doc,
+  type LiveResult,
   type Query,
   type Schema,
   SchemaError,
@@ -68,9 +69,7 @@ it('refuses selectors that no document can match', () =>
 
 it('narrows a union by the selector', () => async (db: Database<Task | List>, word: string) => {
   expectTypeOf(await collect(db.find({ selector: { type: 'task' } }))).toEqualTypeOf<Doc<Task>[]>();
-  expectTypeOf(await collect(db.live({ selector: { type: { $in: ['list'] } } }))).toEqualTypeOf<
-    (readonly Doc<List>[])[]
-  >();
+  expectTypeOf(await collect(db.live({ selector: { type: { $in: ['list'] } } }))).toEqualTypeOf<LiveResult<List>[]>();
   for (const found of [
     db.find({}),
     db.find({ selector: { type: word } }),

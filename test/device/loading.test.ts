@@ -1,11 +1,14 @@
 /** The law: an online device never answers "not there" for a document that its first sync is about to bring, and no device waits without end. */
 
 import { setImmediate } from 'node:timers/promises';
+import { createCollection } from '@tanstack/db';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
 import { type DeviceOptions, memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
+import { tercetCollectionOptions } from '../../src/sdk/tanstack/tanstack.ts';
 import { collect } from '../client/scene.ts';
 import { LoneNode } from './lone-node.ts';
+import { gate } from './people-world.ts';
 import type { Note } from './world.ts';
 
 const never = () => new Promise<never>(() => {});
@@ -45,6 +48,38 @@ it('gives each call by id the document that the first sync brings', async () => 
     notes.ready().then(() => notes.sync.isLoading),
   ]);
   expect(answers).toMatchObject([{ n: 4 }, { n: 4 }, { n: 5 }, { n: 4 }, 'content', undefined, false]);
+});
+
+it.for([[[]], [['a']]])('marks the results of a live query until it has the documents %j', async ([ids]) => {
+  const { world } = await nodeWith(ids!.map((_id) => ({ _id })));
+  const { open, passed } = gate();
+  const notes = deviceWith({ fetch: (url, init) => passed.then(() => world.fetch(url, init)) }).database('notes');
+  const results = notes.live({}, { includeLoading: true })[Symbol.asyncIterator]();
+  expect((await results.next()).value).toHaveProperty('isLoading', true);
+  open();
+  const { value } = await results.next();
+  expect([value.length, value.isLoading]).toEqual([ids!.length, undefined]);
+});
+
+it('lets a collection load until the first sync has ended', async () => {
+  const { world } = await nodeWith([{ _id: 'a' }]);
+  const notes = createCollection(tercetCollectionOptions(deviceWith({ fetch: world.fetch }).database('notes')));
+  onTestFinished(() => notes.cleanup());
+  await notes.preload();
+  expect([...notes.keys()]).toEqual(['a']);
+});
+
+it('lets a collection go on with the rows that it has when the node hangs', async () => {
+  holdTimers();
+  const database = deviceWith({ fetch: never }).database('notes');
+  await database.put({ _id: 'own' });
+  const notes = createCollection(tercetCollectionOptions(database));
+  onTestFinished(() => notes.cleanup());
+  const preloading = notes.preload();
+  await vi.advanceTimersByTimeAsync(4_000);
+  expect([notes.status, [...notes.keys()]]).toEqual(['loading', ['own']]);
+  await vi.advanceTimersByTimeAsync(1_000);
+  await preloading;
 });
 
 it('keeps the order of the updates that wait', async () => {

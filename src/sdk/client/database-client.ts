@@ -64,6 +64,8 @@ import type {
   Found,
   Id,
   ListOptions,
+  LiveOptions,
+  LiveResult,
   New,
   Patch,
   Query,
@@ -347,8 +349,8 @@ export class DatabaseClient<Body extends object> {
    */
   live<const Asked = unknown>(
     query: TypeCheckedQuery<Query<Body>, Body, Asked>,
-    options: Call = {},
-  ): AsyncIterable<readonly Doc<DocumentTypeNarrowedByQuery<Body, Asked>>[]> {
+    options: LiveOptions = {},
+  ): AsyncIterable<LiveResult<DocumentTypeNarrowedByQuery<Body, Asked>>> {
     const target = this.#targetOfList(query);
     return followRemoteQuery(target, target.watcher, query as Query<object>, options) as AsyncIterable<never>;
   }

@@ -46,6 +46,7 @@ class HeldDraft<Body extends object> {
   readonly #opening: Promise<void>;
   #forget: (() => void) | undefined;
   #early: Partial<Body> | undefined;
+  #isReady = false;
   #failure: Error | undefined;
   #refusal: Error | undefined;
 
@@ -64,7 +65,7 @@ class HeldDraft<Body extends object> {
     const early = this.#early && ({ ...this.#early, _id: this.#id } as Draft<Body>['value']);
     return {
       value: this.draft?.value ?? early,
-      isLoading: !this.#failure && (!this.draft || (!this.draft.value && this.#database.sync.isLoading)),
+      isLoading: !this.#failure && (!this.draft || (!this.draft.value && !this.#isReady)),
       isSaved: !early && (this.draft?.isSaved ?? true),
       error: this.#failure ?? this.draft?.error ?? this.#presentRefusal(),
     };
@@ -111,6 +112,10 @@ class HeldDraft<Body extends object> {
     });
     draft.subscribe(() => this.#notify());
     this.draft = draft;
+    void draft.ready.then(() => {
+      this.#isReady = true;
+      this.#notify();
+    });
     if (!this.#early) return;
     checkPerson();
     const early = this.#early;

@@ -9,7 +9,7 @@ import { type DraftState, heldDraftOf, personCheckOf } from './held-draft.ts';
 export interface LiveDraft<Body> extends Pick<Draft<Body>, 'isSaved' | 'value'> {
   /** The reason why the last save failed, or why the nodes refuse the shown edit or the person. */
   readonly error: Error | undefined;
-  /** True until the device has read the document. */
+  /** True until the draft has a `value` or is `ready`, which includes a bounded wait for a first sync. */
   readonly isLoading: boolean;
   /** Sets fields of `value` at once; undefined removes one. It also works while the draft loads, and after the component has gone. */
   readonly change: (fields: Partial<Body>) => void;

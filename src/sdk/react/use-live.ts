@@ -1,13 +1,15 @@
 /** The hooks that follow a loop of results: a live query, or the list of shared databases. */
 
 import { useEffect, useState } from 'react';
-import type { Database, Doc, Query, SharedDatabase, TercetClient } from '../client/client.ts';
+import type { Call, Database, Doc, Query, SharedDatabase, TercetClient } from '../client/client.ts';
 import type { DocumentTypeNarrowedByQuery, TypeCheckedQuery } from '../client/types/selector-types.ts';
 import { type DataSource, scopeOf } from './data-source.ts';
 
 export interface Live<Body> {
   /** Undefined until the first result of this query is there, and after an error. */
   readonly documents?: readonly Doc<Body>[];
+  /** True until the first result of this query is there, and while a device's first sync may bring further documents. */
+  readonly isLoading?: boolean;
   /** With `keep`: true while `documents` are those of an earlier query. */
   readonly isStale?: boolean;
   /** The reason why the query has ended, such as lost access. */
@@ -16,7 +18,7 @@ export interface Live<Body> {
   readonly retry?: () => void;
 }
 
-export interface LiveShared extends Pick<Live<never>, 'error' | 'retry'> {
+export interface LiveShared extends Pick<Live<never>, 'error' | 'isLoading' | 'retry'> {
   /** Undefined until the list is there, and after an error. */
   readonly databases?: readonly SharedDatabase[];
 }
@@ -31,7 +33,8 @@ export function useLive<Body extends object, const Asked = unknown>(
   query: TypeCheckedQuery<Query<Body>, Body, Asked>,
   options?: { readonly keep?: boolean | undefined },
 ): Live<DocumentTypeNarrowedByQuery<Body, Asked>> {
-  return useLatest('documents', database, query, (call) => database.live(query as Query<Body>, call), options?.keep);
+  const follow = (call: Call) => database.live(query as Query<Body>, { ...call, includeLoading: true });
+  return useLatest('documents', database, query, follow, options?.keep);
 }
 
 /**
@@ -64,7 +67,10 @@ export const useLatest = (
     const unsubscribe = source.subscribe?.(() => scope === scopeOf(source) || retry());
     // A loop may give one more result after its end, which must not replace that of the next loop.
     const follow = async () => {
-      for await (const result of results({ signal })) signal.aborted || show([key, { [name]: result }, scope]);
+      for await (const result of results({ signal })) {
+        const { isLoading } = result as Live<never>;
+        if (!signal.aborted) show([key, { [name]: result, ...(isLoading && { isLoading }) }, scope]);
+      }
     };
     follow().catch((error) => signal.aborted || show([key, { error, retry }]));
     return () => {
@@ -72,5 +78,6 @@ export const useLatest = (
       stop.abort();
     };
   }, [key]);
-  return shownKey === key ? shown! : keep && scopeOfRows === scope ? { ...shown, isStale: true } : {};
+  if (shownKey === key) return shown!;
+  return { ...(keep && scopeOfRows === scope && { ...shown, isStale: true }), isLoading: true };
 };

@@ -1,11 +1,13 @@
 /** The shapes that the parts of `tercet/tanstack` share: where the rows of a collection come from, and their keys. */
 
-import type { Database, Doc, Query, SharedDatabase } from '../client/client.ts';
+import type { Call, Database, Doc, Query, SharedDatabase } from '../client/client.ts';
 
 export type AnyCollectionRow = Record<string, unknown> & { readonly _id: string; readonly _database?: string };
 
-/** Only a device has `save`. */
+/** Only a device has `ready` and `save`. */
 export type CollectionDatabase = Pick<Database<object>, 'live' | 'remove' | 'update'> & {
+  ready?(options: Call): Promise<void>;
+  readonly sync?: { readonly isLoading: boolean };
   save?(seen: Doc<object>, fields: object): Promise<Doc<object>>;
 };
 

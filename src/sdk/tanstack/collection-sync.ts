@@ -1,6 +1,6 @@
 /**
  * Fills a TanStack DB collection from its start to its cleanup, for `tercet/tanstack`. It follows each database of the source, and
- * decides the collection's status: ready once all of them have answered, and empty with an error when one fails.
+ * decides the collection's status: ready once all of them have answered and loaded, and empty with an error when one fails.
  */
 
 import type { SyncConfig } from '@tanstack/db';
@@ -98,7 +98,7 @@ export class CollectionSync {
       commit();
     }
     if (collection.status === 'ready' || !this.#hasList || this.#running.signal.aborted) return;
-    if ([...this.#databases.values()].every(({ hasResult }) => hasResult)) markReady();
+    if ([...this.#databases.values()].every(({ isReady }) => isReady)) markReady();
   }
 
   /** The rows go too: they would be out of date, and the person may have signed out. */

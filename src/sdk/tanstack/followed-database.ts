@@ -6,10 +6,15 @@
  */
 
 import type { ChangeMessageOrDeleteKeyMessage } from '@tanstack/db';
-import type { Doc } from '../client/client.ts';
+import type { Doc, LiveResult } from '../client/client.ts';
 import { hasHttpStatus, invalidCallError } from '../client/client-errors.ts';
 import { abortableSleep } from '../client/requests/waiting.ts';
-import { type AnyCollectionRow, type CollectionSource, keyOfCollectionRow } from './collection-source.ts';
+import {
+  type AnyCollectionRow,
+  type CollectionDatabase,
+  type CollectionSource,
+  keyOfCollectionRow,
+} from './collection-source.ts';
 import { collectionRowOf, isEqualAsJson, type WrittenRow } from './row-mutations.ts';
 
 export type CollectionRowChange = ChangeMessageOrDeleteKeyMessage<AnyCollectionRow, string>;
@@ -23,7 +28,6 @@ const revisionWaitMs = 500;
 const deniedRetryMs = 1_000;
 
 export class FollowedDatabase {
-  hasResult = false;
   readonly #source: CollectionSource;
   readonly #name: string | undefined;
   readonly #publish: (changes: readonly CollectionRowChange[]) => void;
@@ -32,6 +36,10 @@ export class FollowedDatabase {
   #shown = new Map<string, { document: Doc<object>; readonly row: AnyCollectionRow }>();
   #query = new AbortController();
   #hasQueryAnswered = false;
+  #hasResult = false;
+  #isLoading = false;
+  /** The device has stopped waiting for its first sync. */
+  #isOverdue = false;
   #cancelRestart: (() => void) | undefined;
 
   constructor(
@@ -42,6 +50,11 @@ export class FollowedDatabase {
     this.#source = source;
     this.#name = name;
     this.#publish = publish;
+  }
+
+  /** Whether the rows are all that the collection should wait for. */
+  get isReady(): boolean {
+    return this.#hasResult && (!this.#isLoading || this.#isOverdue);
   }
 
   /** Runs until `stop`, or rejects. */
@@ -86,7 +99,10 @@ export class FollowedDatabase {
     this.#hasQueryAnswered = false;
     const { signal } = this.#query;
     const earlier = new Set(this.#awaited.values());
-    for await (const documents of this.#source.open(this.#name).live(this.#source.query, { signal })) {
+    const database = this.#source.open(this.#name);
+    // The query fails for the same reasons, and reports them.
+    void Promise.allSettled([this.#noteOverdue(database, signal)]);
+    for await (const documents of database.live(this.#source.query, { signal, includeLoading: 'ready' in database })) {
       if (signal.aborted) return;
       this.#hasQueryAnswered = true;
       this.#show(documents, earlier);
@@ -95,9 +111,18 @@ export class FollowedDatabase {
     if (!this.#hasQueryAnswered) throw invalidCallError('The device is closed.', 'closed');
   }
 
+  /** When a first sync ends, the query tells it together with the last rows. Only a sync that stalls needs this. */
+  async #noteOverdue(database: CollectionDatabase, signal: AbortSignal): Promise<void> {
+    await database.ready?.({ signal, deadlineMs: Infinity });
+    if (!database.sync?.isLoading) return;
+    this.#isOverdue = true;
+    this.#publish([]);
+  }
+
   /** @param earlier writes from before the query */
-  #show(documents: readonly Doc<object>[], earlier: ReadonlySet<AwaitedWrite>): void {
-    this.hasResult = true;
+  #show(documents: LiveResult<object>, earlier: ReadonlySet<AwaitedWrite>): void {
+    this.#hasResult = true;
+    this.#isLoading = documents.isLoading ?? false;
     this.#publish(this.#changesTo(documents));
     for (const awaited of this.#awaited.values())
       if (earlier.has(awaited) || this.#has(awaited)) this.#release(awaited);

@@ -199,7 +199,19 @@ export interface Query<Body> {
   readonly limit?: number;
   /** The `next` of the page before. */
   readonly after?: string | undefined;
+  /** Adds `_conflicts` to the documents that have any. A live query then also gives a result when only these change. */
+  readonly conflicts?: boolean | undefined;
 }
+
+export interface LiveOptions extends Call {
+  /** A device marks its results with `isLoading`, and gives a result when only that changes. A client's results are always whole. */
+  readonly includeLoading?: boolean | undefined;
+}
+
+export type LiveResult<Body> = readonly Doc<Body>[] & {
+  /** With `includeLoading`: the device's first sync may still bring further documents. */
+  readonly isLoading?: boolean;
+};
 
 export interface Page<Body> {
   readonly documents: readonly Doc<Body>[];

@@ -11,15 +11,7 @@ import { randomHex } from '../../client/ids/random-ids.ts';
 import { idAndRevisionOf } from '../../client/input/id-and-revision.ts';
 import { checkDocumentIsJson } from '../../client/input/json-checks.ts';
 import { attachmentUrlPath } from '../../client/requests/url-paths.ts';
-import type {
-  Call,
-  ChangesOptions,
-  New,
-  Query,
-  ReadOptions,
-  WriteOptions,
-  Written,
-} from '../../client/types/client-types.ts';
+import type { Call, ChangesOptions, New, Query, WriteOptions, Written } from '../../client/types/client-types.ts';
 import {
   type DeviceDocumentEntry,
   deviceEntryLiveLeaves,
@@ -45,6 +37,7 @@ import {
 import type { DeviceWriteRunner, OpenedDeviceDatabase } from './open-device-database.ts';
 import { findDeviceDocuments, followDeviceQuery, listDeviceDocuments } from './queries.ts';
 import { createDeviceIndex } from './query-table.ts';
+import { readDeviceDocument } from './read-document.ts';
 import type { DatabaseSharingCalls } from './sharing.ts';
 import { type IncomingDocumentWrite, parseDocumentWrite, writeDeviceDocuments } from './writes.ts';
 
@@ -102,24 +95,12 @@ export function createDeviceDocumentCalls<Body extends object>(
     return writeQueue.run(id, { ...call, deadlineMs: call.deadlineMs ?? deviceDeadlineMsDefault }, work);
   }
 
-  function read(entry: DeviceDocumentEntry, options: ReadOptions = {}) {
-    const { id } = entry;
-    const [winner, ...others] = deviceEntryLiveLeaves(entry);
-    const version = options.rev ? findRevisionInDeviceEntry(entry, options.rev) : winner;
-    const conflicts = options.conflicts && others.length > 0 && { _conflicts: others.map(({ rev }) => rev) };
-    const plain = version && database.documentOf(id, version);
-    const document = plain && conflicts ? { ...plain, ...conflicts } : plain;
-    if (options.rev || conflicts) database.sideReads.noteSides(id, options.rev);
-    else if (document) database.sideReads.noteWhole(document);
-    return document;
-  }
-
   return {
     key: randomHex(),
     async get(id, options = {}) {
       checkDeviceDocumentId(id);
       checkDeviceCallOptions(options, 'rev conflicts');
-      return read(await arrivedEntryOf(id, options), options);
+      return readDeviceDocument(database, await arrivedEntryOf(id, options), options);
     },
     put: (document, options) => put(document, options),
     add: async (document, options) => write(parseDocumentWrite(document), options),
@@ -158,7 +139,7 @@ export function createDeviceDocumentCalls<Body extends object>(
       return inTurn(id, options, async () => {
         for (;;) {
           checkDeviceCallOptions(options);
-          const now = read(await entryOf(id));
+          const now = readDeviceDocument(database, await entryOf(id));
           const next = await change(now);
           if (next === undefined) return now;
           try {
@@ -196,7 +177,7 @@ export function createDeviceDocumentCalls<Body extends object>(
 
     all: (options = {}) => listDeviceDocuments(database, options, selector),
     find: (query, call = {}) => findDeviceDocuments(database, query as Query<Body>, call, selector) as never,
-    live: (query, call = {}) => followDeviceQuery(database, query as Query<Body>, call, selector) as never,
+    live: (query, call = {}) => followDeviceQuery(database, query as Query<Body>, call, view) as never,
     changes: (options = {}) => followDeviceChanges(database, options as ChangesOptions, selector),
     async createIndex(fields, options) {
       database.checkNotDisposed();

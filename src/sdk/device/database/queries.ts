@@ -5,12 +5,14 @@
 
 import { compareCodeUnits } from '../../../core/query/code-units.ts';
 import { checkCallOptions, listCallOptionNames, refuseMisplacedOptions } from '../../client/input/options.ts';
-import type { Call, Doc, Found, ListOptions, Query } from '../../client/types/client-types.ts';
+import type { Call, Doc, Found, ListOptions, LiveOptions, LiveResult, Query } from '../../client/types/client-types.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
+import type { DeviceDatabaseView } from './database-views.ts';
 import type { OpenedDeviceDatabase } from './open-device-database.ts';
 import { mapInPageTimeSlices } from './page-time-slices.ts';
 import { DeviceQuerySearch, searchDeviceIdRange } from './query-search.ts';
 import type { DeviceQueryRow } from './query-table.ts';
+import { conflictingRevisionsOf, readDeviceDocument } from './read-document.ts';
 
 const pageSize = 200;
 
@@ -44,7 +46,7 @@ export function findDeviceDocuments<Body>(
     for await (const [rows, search] of matchingRows(database, query, limit, call, ofView)) {
       const last = rows[limit! - 1];
       return {
-        documents: await mapInPageTimeSlices(rows.slice(0, limit), (row) => documentOf(database, row)),
+        documents: await mapInPageTimeSlices(rows.slice(0, limit), (row) => documentOf(database, row, query)),
         next: JSON.stringify(last && search.keyOf(last)),
       };
     }
@@ -64,30 +66,44 @@ export function findDeviceDocuments<Body>(
 export async function* followDeviceQuery<Body>(
   database: OpenedDeviceDatabase<Body>,
   query: Query<Body>,
-  call: Call,
-  ofView: object | undefined,
-): AsyncIterable<readonly Doc<Body>[]> {
-  type Shown = readonly [rev: string, document: Doc<Body>, id: string];
+  call: LiveOptions,
+  view: DeviceDatabaseView,
+): AsyncIterable<LiveResult<Body>> {
+  type Shown = readonly [revisions: string, document: Doc<Body>, id: string];
   // The program may change its documents and its array, so the comparisons use neither.
   let byId = new Map<string, Shown>();
   let previous: readonly Shown[] | undefined;
   let previousRows: unknown;
+  let wasLoading = false;
   let upgrade: unknown;
   const show = (row: DeviceQueryRow): Shown => {
-    const { id, version } = row;
-    if (byId.get(id)?.[0] !== version.rev) byId.set(id, [version.rev, documentOf(database, row), id]);
+    const { entry, id } = row;
+    const revisions = entry.versions[0]!.rev + (query.conflicts ? conflictingRevisionsOf(entry) : '');
+    if (byId.get(id)?.[0] !== revisions) byId.set(id, [revisions, documentOf(database, row, query), id]);
     return byId.get(id)!;
   };
-  for await (const [rows] of matchingRows(database, query, query.limit, call, ofView)) {
-    if (rows === previousRows) continue;
-    previousRows = rows;
+  const isLoadingNow = () => Boolean(call.includeLoading) && database.isLoading(view);
+  for await (const [rows, , isLoading] of matchingRows(
+    database,
+    query,
+    query.limit,
+    call,
+    view.selector,
+    isLoadingNow,
+  )) {
+    if (isLoading !== wasLoading) previous = undefined;
+    // A row stays the same object when only its conflicts change.
+    else if (rows === previousRows && !query.conflicts) continue;
+    [previousRows, wasLoading] = [rows, isLoading];
     if (upgrade !== database.link.upgrade) byId.clear();
     ({ upgrade } = database.link);
     const shown = await mapInPageTimeSlices(rows.slice(0, query.limit), show);
     if (byId.size > 2 * shown.length) byId = new Map(shown.map((each) => [each[2], each]));
     if (previous?.length === shown.length && previous.every((each, at) => each === shown[at])) continue;
     previous = shown;
-    yield shown.map(([, document]) => document);
+    const documents = shown.map(([, document]) => document);
+    // The flag is not enumerable, so the result stays a plain array for comparisons and loops.
+    yield isLoading ? Object.defineProperty(documents, 'isLoading', { value: true }) : documents;
   }
 }
 
@@ -98,15 +114,20 @@ async function* matchingRows<Body>(
   limit: number | undefined,
   call: Call,
   ofView: object | undefined,
-): AsyncIterable<readonly [readonly DeviceQueryRow[], DeviceQuerySearch<Body>]> {
-  refuseMisplacedOptions(query, 'selector sort limit after');
+  isLoadingNow?: () => boolean,
+): AsyncIterable<readonly [readonly DeviceQueryRow[], DeviceQuerySearch<Body>, isLoading: boolean]> {
+  refuseMisplacedOptions(query, 'selector sort limit after conflicts');
   let search: DeviceQuerySearch<Body> | undefined;
-  for await (const [pages, ids] of watchChangedDocumentIds(database, call)) {
+  for await (const [pages, ids, isLoading] of watchChangedDocumentIds(database, call, isLoadingNow)) {
     search ??= new DeviceQuerySearch(database, { ...query, limit: limit! }, ofView);
-    yield [await search.rows(pages, ids), search];
+    yield [await search.rows(pages, ids), search, isLoading];
   }
 }
 
-function documentOf<Body>(database: OpenedDeviceDatabase<Body>, { id, version }: DeviceQueryRow): Doc<Body> {
-  return database.sideReads.noteWhole(database.documentOf(id, version));
+function documentOf<Body>(
+  database: OpenedDeviceDatabase<Body>,
+  { entry }: DeviceQueryRow,
+  query?: Query<Body>,
+): Doc<Body> {
+  return readDeviceDocument(database, entry, { conflicts: query?.conflicts ?? false })!;
 }

@@ -9,7 +9,7 @@
  */
 
 import { isJsonObject, type JsonObject } from '../../../core/document/json/json-values.ts';
-import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
+import type { DeviceDocumentEntry } from '../core/document-entry.ts';
 import type { DeviceReplicaPageIndex } from '../core/pages.ts';
 import {
   compareByDeviceSortFields,
@@ -27,7 +27,8 @@ export interface DeviceQueryRow {
   readonly id: string;
   /** Counts the rows as they are made, which is about their order in the memory. */
   readonly serial: number;
-  version: SyncedRevision;
+  /** The latest entry in which the row's revision is the winner. */
+  entry: DeviceDocumentEntry;
   /** Top-level fields of the document. `DeviceQueryTable.fieldsOf` completes them. */
   readonly fields: Record<string, unknown>;
   /** So many names the table had when the document was last parsed. */
@@ -108,9 +109,9 @@ export class DeviceQueryTable {
   /** Undefined for a document that is deleted or unknown. */
   row(id: string): DeviceQueryRow | undefined {
     let row = this.#rows.get(id);
-    const version = row ? undefined : this.#winnerOf(id);
-    if (version) {
-      row = { id, serial: this.#rowsMade++, version, fields: {}, namesKnown: 1 };
+    const entry = row ? undefined : this.#pages.entries.get(id);
+    if (entry?.sides) {
+      row = { id, serial: this.#rowsMade++, entry, fields: {}, namesKnown: 1 };
       row.fields._id = id;
       this.#rows.set(id, row);
     }
@@ -121,7 +122,7 @@ export class DeviceQueryTable {
     const { fields } = row;
     const names = this.#names;
     if (row.namesKnown === names.size) return fields;
-    const document: unknown = this.#database.parseDocument(row.id, row.version);
+    const document: unknown = this.#database.parseDocument(row.id, row.entry.versions[0]!);
     if (isJsonObject(document))
       for (const name of names.has(allFieldNames) ? Object.keys(document) : names)
         if (Object.hasOwn(document, name) && !Object.hasOwn(fields, name)) fields[name] = document[name];
@@ -174,17 +175,12 @@ export class DeviceQueryTable {
     );
   }
 
-  #winnerOf(id: string): SyncedRevision | undefined {
-    const entry = this.#pages.entries.get(id);
-    return entry?.sides ? entry.versions[0] : undefined;
-  }
-
   #noteChange(id: string): void {
     const former = this.#rows.get(id);
-    const winner = this.#winnerOf(id);
+    const entry = this.#pages.entries.get(id);
     // Most changes of an entry leave the document alone, such as a node's answer to a push.
-    if (former && winner && contentOf(former.version) === contentOf(winner)) {
-      former.version = winner;
+    if (former && entry?.sides && contentOf(former.entry) === contentOf(entry)) {
+      former.entry = entry;
       return;
     }
     this.#rows.delete(id);
@@ -262,6 +258,7 @@ function textOf(fields: readonly DeviceSortField[]): string {
 }
 
 /** The stub of an attachment gets the node's digest when the revision is synced. */
-function contentOf({ attachments, rev }: SyncedRevision): string {
+function contentOf({ versions }: DeviceDocumentEntry): string {
+  const { attachments, rev } = versions[0]!;
   return attachments?.length ? rev + JSON.stringify(attachments) : rev;
 }
