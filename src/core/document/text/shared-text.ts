@@ -25,7 +25,6 @@ import {
   encodeStateAsUpdate,
   encodeStateVector,
   equalDeleteSets,
-  mergeDeleteSets,
   parseUpdateMeta,
   type Snapshot,
   snapshot,
@@ -59,7 +58,7 @@ import {
   yjsTextKey,
 } from './text-pieces.ts';
 import { flagTextAsHavingProvenance, recordInferredTextEdit } from './text-provenance.ts';
-import { writeAsDeterministicYjsClient, type YjsAuthorCategory } from './yjs-snapshots.ts';
+import { unionYjsSnapshots, writeAsDeterministicYjsClient, type YjsAuthorCategory } from './yjs-snapshots.ts';
 
 /** The number of revisions in a row without a state of their own that are followed back. */
 const revisionsMax = 100;
@@ -371,7 +370,7 @@ export function yjsDocHasAllEditsOf(doc: Doc, other: Doc): boolean {
 
 export function yjsSnapshotHasAllEditsOf(all: Snapshot, some: Snapshot): boolean {
   for (const [client, clock] of some.sv) if ((all.sv.get(client) ?? 0) < clock) return false;
-  return equalDeleteSets(all.ds, mergeDeleteSets([all.ds, some.ds]));
+  return equalDeleteSets(all.ds, unionYjsSnapshots([all, some]).ds);
 }
 
 export function decodeStoredYjsState({ yjs }: JsonObject): Doc | undefined {

@@ -25,7 +25,6 @@ const saveMs = 400;
 
 export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Body> {
   value: (Body & { readonly _id: Id }) | undefined;
-  error: Error | undefined;
   /** For `SharedText`: whether the replica has lost the revision that `value` had before, as by a purge. */
   isErased = false;
   /** For the hooks: the draft shows what the device has. Saves wait only for this, and not for a first sync. */
@@ -47,6 +46,8 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
   #shown: SyncedRevision | undefined;
   #earlier: EarlierSave | undefined;
   #number = 0;
+  #saveError: Error | undefined;
+  #editorError: Error | undefined;
   #lastSave: Promise<unknown>;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
@@ -73,6 +74,21 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
   }
 
   get isSaved(): boolean {
+    return this.#hasStoredAll && !this.#editorError;
+  }
+
+  get error(): Error | undefined {
+    return this.#saveError ?? this.#editorError;
+  }
+
+  /** For `SharedText`; see `TextDraft`. */
+  setEditorError(error: Error | undefined): void {
+    if (error === this.#editorError) return;
+    this.#editorError = error;
+    this.notify();
+  }
+
+  get #hasStoredAll(): boolean {
     return this.value === this.#seen && this.#saves.length === 0;
   }
 
@@ -101,7 +117,7 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
   #begin(): void {
     this.#follow();
     for (const [saves, remove] of readJournaledDraftSaves(this.#replica)) {
-      if (saves[0]?.id !== this.#id || !this.isSaved) continue;
+      if (saves[0]?.id !== this.#id || !this.#hasStoredAll) continue;
       this.#saves.push(...saves);
       this.#rev = saves[0].rev;
       this.value = { ...JSON.parse(saves.at(-1)!.wanted), _id: this.#id };
@@ -123,27 +139,27 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
 
   #savePeriodically(): void {
     this.#timer = undefined;
-    if (this.isSaved || this.#database.isClosed) return;
+    if (this.#hasStoredAll || this.#database.isClosed) return;
     this.#timer = setTimeout(() => this.#savePeriodically(), saveMs);
     // The save before this one is slow, as when a frozen tab holds the storage.
-    if (this.#saves.length > 0 && !this.error) this.#journal();
+    if (this.#saves.length > 0 && !this.#saveError) this.#journal();
     this.flush().catch(this.#replica.options.onFault);
   }
 
   async #save(): Promise<void> {
-    if (this.isSaved) return;
+    if (this.#hasStoredAll) return;
     try {
       await this.#queueChanges();
       for (const _ of [...this.#saves]) await this.#saveFirst();
-      this.error = undefined;
+      this.#saveError = undefined;
     } catch (error) {
-      this.error = error as Error;
+      this.#saveError = error as Error;
       // One save stands for all that wait, or they would fill the journal.
       const [first, last] = [this.#saves[0], this.#saves.at(-1)];
       if (first && last) this.#saves.splice(0, this.#saves.length, { ...last, rev: first.rev, seen: first.seen });
       throw error;
     } finally {
-      journalDraftSaves(this.#replica, this.#name, this.#saves, this.error);
+      journalDraftSaves(this.#replica, this.#name, this.#saves, this.#saveError);
       this.#follow();
       this.notify();
     }
@@ -154,7 +170,7 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
     const saved = await this.#replica.save(saving);
     this.#saves.shift();
     // After a merge the person has not seen that revision yet. A clash of the next save must not replace it.
-    const isSeen = !saved.isMerged || this.isSaved;
+    const isSeen = !saved.isMerged || this.#hasStoredAll;
     if (isSeen) this.#rev = saved.rev;
     const { version } = saved;
     this.#shown = version ?? this.#shown;
@@ -191,7 +207,7 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
   }
 
   #follow(): void {
-    if (!this.isSaved) return;
+    if (!this.#hasStoredAll) return;
     const former = this.#replica;
     this.#replica = this.#database.link.replica;
     const entry = this.#replica.pages.entry(this.#id);

@@ -9,6 +9,7 @@
  * 1. An edit of this person is in the draft when its transaction ends.
  * 2. Reading a text writes nothing. Nor do edits that a provider brings: their author stores them.
  * 3. When the document or its history is erased, the open text loses it too, so that the next edit does not store it again.
+ * 4. An edit that cannot reach the draft throws, and the draft then counts as not saved (editor-doc.ts).
  */
 
 import { applyUpdate, type Doc, encodeStateAsUpdate, encodeStateVector, Item, snapshot, type Transaction } from 'yjs';
@@ -64,6 +65,8 @@ import { failure } from '../../../core/errors/errors.ts';
 import { portableDigest128 } from '../../client/ids/sha256.ts';
 import type { Conflict } from '../../client/types/client-types.ts';
 import { TextAuthorshipRecorder, TextRestoreTransactionOrigin } from './authorship-recorder.ts';
+import { EditorDoc } from './editor-doc.ts';
+import { hasDeletedStoredContent } from './outdated-docs.ts';
 
 export type { Change, Version };
 
@@ -79,6 +82,8 @@ export interface TextDraft {
   readonly isErased?: boolean;
   /** The text calls it after an edit, with the new values of its fields. */
   change(fields: TextMembers): void;
+  /** The text calls it with the reason why an edit cannot be stored, and with undefined after an edit that can. */
+  setEditorError?(error: Error | undefined): void;
   /** Calls the listener after each change of `value`, until the returned function is called. */
   subscribe(listener: () => void): () => void;
 }
@@ -88,6 +93,8 @@ export interface TextOptions {
   readonly author: () => string;
   /** Called at the person's first edit, and about once a minute while they go on. */
   readonly onVersion?: () => void;
+  /** Called when the text has closed itself, because its document went back to blocks or shapes that `doc` has deleted. Open a new one. */
+  readonly onOutdated?: () => void;
   /**
    * With `false`, the first edit turns the document's history off for all its editors, for good. It then has no versions, and drops
    * deleted contents, except those of `shared`. A whiteboard stays small that way.
@@ -105,15 +112,19 @@ export interface TextOptions {
  */
 export class SharedText {
   /** The Yjs document, for a provider of live editing, an editor of rich text, or shared types of your own. */
-  readonly doc: Doc = createEmptyYjsDoc();
+  readonly doc: Doc = new EditorDoc((error) => this.#draft.setEditorError?.(error));
   /** Bind an editor of plain text to this. */
   readonly shared = this.doc.getText(yjsTextKey);
   readonly #draft: TextDraft;
   /** The fields that the draft had last, and the edits of `doc` that stand for them. */
   #stored = { body: {} as JsonObject, state: snapshot(this.doc) };
+  /** The draft has lost a version since the last edit, so `doc` may have deletions that no person wants. */
+  #isRewound = false;
+  readonly #onOutdated: TextOptions['onOutdated'];
 
-  constructor(draft: TextDraft, { author, history = true, onVersion }: TextOptions) {
+  constructor(draft: TextDraft, { author, history = true, onOutdated, onVersion }: TextOptions) {
     this.#draft = draft;
+    this.#onOutdated = onOutdated;
     const authorship = new TextAuthorshipRecorder(this.doc, author);
     let isEdited = false;
     let isNewVersion = false;
@@ -190,7 +201,7 @@ export class SharedText {
     this.doc.transact(() => applyDiffToYjsText(this.doc, changes));
   }
 
-  /** Stops following the draft, which stays open. */
+  /** Stops following the draft, which stays open. A later edit of `doc` throws. */
   close(): void {
     this.doc.destroy();
   }
@@ -207,7 +218,9 @@ export class SharedText {
   #store(): void {
     const body = yjsDocToBodyFields(withoutUnwantedHistory(this.doc));
     this.#stored = { body, state: snapshot(this.doc) };
+    this.#isRewound = false;
     this.#draft.change(body);
+    this.#draft.setEditorError?.(undefined);
   }
 
   #follow(): void {
@@ -218,6 +231,12 @@ export class SharedText {
     const text = yjsDocOfDocumentBody(body, portableDigest128);
     const isErased = body.yjs === null || predatesTextErasure(this.doc.store.clients, text.store.clients);
     const former = cloneYjsDoc(this.doc, isErased ? undefined : this.#stored.state);
+    this.#isRewound ||= Boolean(isPurged);
+    if (this.#isRewound && hasDeletedStoredContent(former, text)) {
+      this.close();
+      this.#onOutdated?.();
+      return;
+    }
     const known = snapshot(former);
     if (isErased || isPurged) {
       const erased = deleteYjsEditsBeyond(former, text);
