@@ -14,16 +14,19 @@
 import { usesLogReplication } from '../../core/config/strategies.ts';
 import {
   deriveRevisionId,
+  formatRevisionId,
   generationOf,
   parseRevision,
   type RevisionDigestInput,
   type RevisionId,
   revisionDigestOf,
 } from '../../core/document/graph/revision.ts';
+import { emptyRevisionGraph, findRevisionGraphNode } from '../../core/document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf } from '../../core/document/graph/tree-projection.ts';
 import { clockSkewMsMax, encodeHlcStampAuthor } from '../../core/document/hlc-stamp.ts';
 import { revisionDigestUnderRules, wasMadeUnderFieldRules } from '../../core/document/merge/field-rule-flags.ts';
 import { fieldVersionsLengthMax } from '../../core/document/merge/field-versions.ts';
+import { yjsTextHistoryKey } from '../../core/document/text/text-authorship.ts';
 import { failure } from '../../core/errors/errors.ts';
 import { sha256Digest128 } from '../../core/runtime/digest.ts';
 import { reliedOnRevisionsMax } from '../../storage/database/admission/ends-of-sides.ts';
@@ -51,6 +54,9 @@ export interface DeviceUploadMetadata {
 const parentsMax = 10_000;
 const unruledMerge =
   'This device has merged two changes of a counter without knowing the rule for it, and one would be lost. Update the app, and make the edit again.';
+const purgedText = 'The text was purged, and this edit has its old words. Copy the new words, and dismiss the edit.';
+/** Yjs writes the length of a name before it. */
+const encodedHistoryKey = String.fromCharCode(yjsTextHistoryKey.length) + yjsTextHistoryKey;
 const emptyBody = Buffer.from('{}');
 
 /** @throws TercetError `bad_request`, `unauthorized`, `precondition_failed` */
@@ -141,9 +147,11 @@ export async function insertDeviceRevisions(
   };
   const stamped = revisions.map(withOrigin).filter((each) => !wasPurgedSince(database, each));
   const unruled = await findDocumentsWithUnruledMerges(database, stamped, { knowsFields, tenant });
-  const taken = stamped.filter(({ id }) => !unruled.has(id));
+  const purged = new Set(stamped.filter((each) => continuesPurgedText(database, each)).map(({ id }) => id));
+  const taken = stamped.filter(({ id }) => !unruled.has(id) && !purged.has(id));
   const failed = await database.insert(taken, writeOptions);
   for (const id of unruled) failed.push({ kind: 'failed', id, error: failure('forbidden', unruledMerge) });
+  for (const id of purged) failed.push({ kind: 'failed', id, error: failure('forbidden', purgedText) });
   if (!usesLogReplication(services.databases.replication(database.name))) return failed;
   // The log names one parent of a revision. The other sides end only once their merge has been taken.
   const refused = new Set(failed.map(({ id, revision = '' }) => `${revision} ${id}`));
@@ -159,6 +167,23 @@ export async function insertDeviceRevisions(
 function wasPurgedSince(database: Database, { from, id, revision }: ReplicatedRevision): boolean {
   const latestMs = (from?.madeMs ?? Number.POSITIVE_INFINITY) + clockSkewMsMax;
   return database.purgeFencesOf(id).some((fence) => latestMs < fence.timeMs && purgeNames(fence, revision));
+}
+
+/** Each revision of a shared text has all words that were ever typed into it, so one key in an open editor would undo the purge. */
+function continuesPurgedText(database: Database, { body, id, path }: ReplicatedRevision): boolean {
+  const fences = database.purgeFencesOf(id);
+  if (fences.length === 0) return false;
+  const purged = new Set(fences.flatMap(({ ancestors, revisions }) => [...revisions, ...ancestors]));
+  const graph = database.preview((batch) => batch.head(id)?.graph) ?? emptyRevisionGraph;
+  const isGone = (revision: RevisionId) => purged.has(revision) && !findRevisionGraphNode(graph, revision);
+  const ancestors = path.ids.map((digest, back) => formatRevisionId(path.start - back, digest)).slice(1);
+  return ancestors.some(isGone) && comesFromEditor(body);
+}
+
+/** Under the rule `text`, a form's field has a state too. An editor leaves a history, or has only shapes. Opening the state would need a thread. */
+function comesFromEditor(body: Uint8Array): boolean {
+  const { text, yjs } = JSON.parse(new TextDecoder().decode(body));
+  return typeof yjs === 'string' && (text === '' || Buffer.from(yjs, 'base64').includes(encodedHistoryKey));
 }
 
 /** If the end of a side were refused, the device would send that side, with the content that was purged. */

@@ -10,7 +10,8 @@
  *
  * Counters and sets take the difference between the seen and the wanted value. Under `latest`, a save counts as later than the present value.
  *
- * A repeated save is dropped first, and one from a refused edit is put in that edit's place. `SaveOutcome` lists all other cases.
+ * A repeated save is dropped first, and one from a refused edit is put in that edit's place. A draft's save from a version that the
+ * nodes have lost stays aside with that version. `SaveOutcome` lists all other cases.
  */
 
 import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
@@ -22,9 +23,11 @@ import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,
   type DeviceWriteContext,
+  encodeLeafHistory,
   findDescendantLeaf,
   findRevisionInDeviceEntry,
   presentRevisionOf,
+  type RefusedDocumentVersion,
   recordsFieldVersions,
   replaceDeviceEntryGraph,
 } from './document-entry.ts';
@@ -81,8 +84,9 @@ export function applyDraftSaveToDeviceEntry(
   const { saves = [] } = before;
   const isRepeat = step && saves.some(([draft, number]) => draft === step[0] && number >= step[1]);
   if (isRepeat) return { entry: before, rev: saving.rev };
-  const { entry, rev } = applySave(before, saving, context);
-  const version = findRevisionInDeviceEntry(entry, rev);
+  const lost = step && lostVersionAfter(before, saving.rev);
+  const saved = lost ? applyToLostVersion(before, lost, saving, context) : applySave(before, saving, context);
+  const { entry, rev, version = findRevisionInDeviceEntry(entry, rev) } = saved;
   const isMerged = plainBody(version?.body) !== plainBody(saving.wanted);
   const others = saves.filter(([draft]) => draft !== step?.[0]);
   const counted = step ? { ...entry, saves: [step, ...others].slice(0, draftsMax) } : entry;
@@ -91,6 +95,32 @@ export function applyDraftSaveToDeviceEntry(
 
 function plainBody(body = '{}'): string {
   return canonicalDocumentBodyOf({ ...JSON.parse(body), yjs: undefined });
+}
+
+/** The lost version that is this revision, or that has come from it. */
+function lostVersionAfter(
+  { history: present, refused }: DeviceDocumentEntry,
+  rev: RevisionId | undefined,
+): RefusedDocumentVersion | undefined {
+  if (!rev || present.includes(rev)) return undefined;
+  return refused?.find(({ deleted, error, history }) => error === 'lost' && !deleted && history?.includes(rev));
+}
+
+/** A key in an open editor must not undo a restore. So the save is lost too, until the app retries it. */
+function applyToLostVersion(
+  entry: DeviceDocumentEntry,
+  lost: RefusedDocumentVersion,
+  saving: DraftSave,
+  context: DeviceWriteContext,
+): Saved {
+  const { base, deleted, error, history: path, reason, ...before } = lost;
+  const saved = applyToDocument({ id: entry.id, history: path!, sides: 1, versions: [before] }, saving, context);
+  const version = findRevisionInDeviceEntry(saved.entry, saved.rev) ?? before;
+  const graph = parseRevisionHistory(saved.entry.history);
+  const history = encodeLeafHistory(graph, revisionGraphNodeOf(graph, version.rev));
+  const others = entry.refused!.filter(({ rev }) => !history.includes(rev));
+  const refused = [...others, { ...version, draft: undefined, base, deleted, error, history, reason }];
+  return { entry: { ...entry, refused }, rev: version.rev, version };
 }
 
 /** A save from a refused edit takes that edit's place, and so has its changes too. */

@@ -5,10 +5,11 @@
  */
 
 import type { RevisionPath } from '../../../core/document/document.ts';
-import type { RevisionId } from '../../../core/document/graph/revision.ts';
+import { formatRevisionId, type RevisionId, revisionDigestOf } from '../../../core/document/graph/revision.ts';
 import {
   buildRevisionGraph,
   findRevisionGraphNode,
+  type RevisionGraph,
   type RevisionGraphNode,
 } from '../../../core/document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../../core/document/graph/revision-path.ts';
@@ -59,7 +60,7 @@ export function buildDocumentPushOffer(entry: DeviceDocumentEntry): DocumentPush
     // Only a tombstone is offered again after its version has gone.
     ...(findRevisionInDeviceEntry(entry, node.revision) ?? { rev: node.revision, body: '{}' }),
     ...node,
-    path: revisionPathOf(graph, node.revision),
+    path: pathWithBase(graph, node.revision),
     ...(hasDeletedAll && { keeps: undefined }),
   }));
   return {
@@ -67,6 +68,13 @@ export function buildDocumentPushOffer(entry: DeviceDocumentEntry): DocumentPush
     unsent: entry.unsent ?? [],
     revisions: revisions.filter(({ deleted, rev }) => deleted || findRevisionInDeviceEntry(entry, rev)),
   };
+}
+
+/** The replica may have dropped the revision from which its edits come. The node must still learn of it, for example if it is purged. */
+function pathWithBase(graph: RevisionGraph, revision: RevisionId): RevisionPath {
+  const { ids, start } = revisionPathOf(graph, revision);
+  const base = findRevisionGraphNode(graph, formatRevisionId(start - ids.length + 1, ids.at(-1)!))?.parents[0];
+  return { start, ids: base ? [...ids, revisionDigestOf(base)] : ids };
 }
 
 export function applyPushAcknowledgement(
@@ -102,7 +110,9 @@ export function applyPushRefusal(
     const path: RevisionId[] = [];
     for (; base && own.has(base); base = findRevisionGraphNode(graph, base)?.parents[0]) path.push(base);
     // Only the field versions know of a value that several edits have changed and changed back.
-    const needsPath = path.some(wasMadeUnderFieldRules) || (path.length > 1 && version.marks !== undefined);
+    // And only the path shows a node that a text comes from a purged revision, which the device has offered again.
+    const tellsMore = version.marks !== undefined || 'yjs' in JSON.parse(version.body);
+    const needsPath = path.some(wasMadeUnderFieldRules) || (path.length > 1 && tellsMore);
     refused.push({
       ...version,
       deleted,

@@ -1,0 +1,228 @@
+/** The law: words that an editor shows are stored, or its app is told. And no key undoes a restore or a purge. */
+
+import { mkdtemp, rm } from 'node:fs/promises';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { WebSocket } from 'ws';
+import { WebsocketProvider } from 'y-websocket';
+import * as Y from 'yjs';
+import { SeededRandom } from '../../simulation/random.ts';
+import { SharedText, type TextOptions } from '../../src/sdk/device/text/text.ts';
+import { runBackupCommand } from '../../src/tools/cli/backup.ts';
+import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
+import { sizeOfRun } from '../runner/cases.ts';
+import { blocksOf, paragraph, textOfBlock } from '../support/rich-texts.ts';
+import { LoneNode } from './lone-node.ts';
+
+const soon = { interval: 2, timeout: 5_000 };
+
+async function scene() {
+  const lone = await LoneNode.withNotes({ strategy: 'multi-leader', resolver: 'text' });
+  const remote = lone.client.database<{ text: string; yjs: string }>('notes');
+  const folder = await mkdtemp(join(tmpdir(), 'tercet-editors-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  const target = [join(folder, 'backup'), '--url', lone.node.url];
+  async function person(id = 'a', options: Partial<TextOptions> = {}) {
+    const phone = lone.phone('notes', { resolver: 'text' });
+    await phone.notes.synced();
+    const draft = phone.notes.draft(id);
+    await draft.ready;
+    const send = () => draft.flush().then(() => phone.notes.synced());
+    const refusals = () => phone.notes.sync.refused.map(({ document, error }) => `${error}: ${document.text}`);
+    return { ...phone, draft, refusals, send, text: new SharedText(draft, { author: () => 'Ann', ...options }) };
+  }
+  return {
+    lone,
+    person,
+    remote,
+    stored: async (id = 'a') => (await remote.get(id))?.text,
+    backUp: async () => expect(await runBackupCommand(target)).toBe(0),
+    restore: async () => expect(await runRestoreCommand([...target, '--database', 'notes', '--replace'])).toBe(0),
+  };
+}
+
+describe('a closed text', () => {
+  it.each([
+    ['close', (text: SharedText) => text.close()],
+    ['its editor', (text: SharedText) => text.doc.destroy()],
+  ])('throws at each edit after %s, and its draft is not saved', async (_, close) => {
+    const { person, stored } = await scene();
+    const { draft, send, text } = await person();
+    text.replace('tea');
+    close(text);
+    await send();
+    expect([text.versions().length, draft.isSaved]).toEqual([1, true]);
+    expect(() => text.shared.insert(0, 'green ')).toThrow('The text is closed');
+    expect(() => text.doc.getMap('shapes').set('a', 1)).toThrow('The text is closed');
+    await send();
+    expect([draft.isSaved, draft.error?.message]).toEqual([false, expect.stringContaining('closed')]);
+
+    new SharedText(draft, { author: () => 'Ann' }).replace('black tea');
+    await send();
+    expect([draft.isSaved, draft.error, await stored()]).toEqual([true, undefined, 'black tea']);
+  });
+
+  it('is saved if only its draft was closed', async () => {
+    const { person, stored } = await scene();
+    const { draft, text } = await person();
+    await draft.close();
+    text.replace('tea');
+    expect(draft.isSaved).toBe(false);
+    await expect.poll(stored, soon).toBe('tea');
+  });
+});
+
+describe('a second copy of Yjs', () => {
+  /** The package's build for CommonJS has classes of its own. */
+  function loadSecondCopy(): typeof Y {
+    vi.spyOn(console, 'error').mockReturnValue();
+    return createRequire(import.meta.url)('yjs');
+  }
+
+  it.each<[string, (doc: Y.Doc, other: typeof Y) => unknown]>([
+    ['asks for its type', (doc, other) => doc.get('default', other.XmlFragment)],
+    ['inserts a block', (doc, other) => doc.transact(() => blocksOf(doc).insert(0, [new other.XmlElement('p')]))],
+    ['adds a shape', (doc, other) => doc.getMap('shapes').set('a', new other.Map())],
+    ['adds a row', (doc, other) => doc.getArray('rows').push([new other.Map()])],
+    [
+      'is a provider',
+      (doc, other) => {
+        const remote = new other.Doc();
+        remote.getText('text').insert(0, 'tea');
+        other.applyUpdate(doc, other.encodeStateAsUpdate(remote));
+      },
+    ],
+  ])('is named in an error when it %s, and nothing counts as saved', async (_, use) => {
+    const { draft, send, text } = await (await scene()).person();
+    expect(() => use(text.doc, loadSecondCopy())).toThrow(/two copies of Yjs.*npm dedupe/);
+    expect(() => text.shared.insert(0, 'ham')).toThrow('two copies of Yjs');
+    await send();
+    expect([draft.isSaved, draft.value]).toEqual([false, undefined]);
+    expect(draft.error?.message).toContain('two copies of Yjs');
+  });
+});
+
+describe('during `tercet restore --replace`', () => {
+  /** Ben writes before and after a backup. Ann's editor shows his later text when the database goes back. */
+  async function restored(write: (text: SharedText) => void, change: typeof write, options?: Partial<TextOptions>) {
+    const world = await scene();
+    const ben = await world.person();
+    write(ben.text);
+    await ben.send();
+    await world.backUp();
+    change(ben.text);
+    await ben.send();
+    await ben.device.close();
+    const ann = await world.person('a', options);
+    await world.restore();
+    await expect.poll(ann.refusals, soon).toHaveLength(1);
+    return { ...world, ann };
+  }
+  const plain = () =>
+    restored(
+      (text) => text.replace('tea ham'),
+      (text) => text.replace('tea spam'),
+    );
+
+  it('keys go into the lost version, which stays aside until the app retries it', async () => {
+    const { ann, stored } = await plain();
+    for (const key of ' and eggs') {
+      ann.text.shared.insert(ann.text.shared.length, key);
+      void ann.draft.flush();
+      await Promise.resolve();
+    }
+    await ann.send();
+    expect([await stored(), ann.refusals()]).toEqual(['tea ham', ['lost: tea spam and eggs']]);
+    await ann.notes.retry(ann.notes.sync.refused[0]!);
+    ann.text.shared.insert(0, 'hot ');
+    await ann.send();
+    expect([await stored(), ann.refusals()]).toEqual(['hot tea spam and eggs', []]);
+  });
+
+  it('a change of another field stays aside too', async () => {
+    const { ann, stored } = await plain();
+    ann.draft.change({ title: 'Lunch' });
+    await ann.send();
+    expect(await stored()).toBe('tea ham');
+    expect(ann.notes.sync.refused).toMatchObject([{ error: 'lost', document: { title: 'Lunch' } }]);
+  });
+
+  it('a plain text shows the restored words once the app dismisses the lost version', async () => {
+    const { ann, remote } = await plain();
+    await ann.notes.dismiss(ann.notes.sync.refused[0]!);
+    await expect.poll(() => String(ann.text.shared), soon).toBe('tea ham');
+    ann.text.shared.insert(0, 'hot ');
+    await ann.send();
+    const { text, yjs } = (await remote.get('a'))!;
+    expect([text, atob(yjs).includes('spam')]).toEqual(['hot tea ham', false]);
+  });
+
+  it.each<[string, (text: SharedText) => void, (text: SharedText) => void]>([
+    [
+      'a rich text',
+      ({ doc }) => blocksOf(doc).push([paragraph('tea ham')]),
+      ({ doc }) => textOfBlock(doc, 0).delete(3, 4),
+    ],
+    ['a whiteboard', ({ doc }) => doc.getMap('shapes').set('a', 1), ({ doc }) => doc.getMap('shapes').set('a', 2)],
+  ])('%s closes then, because its next edit would delete restored content', async (_, write, change) => {
+    const onOutdated = vi.fn();
+    const { ann } = await restored(write, change, { onOutdated });
+    await ann.notes.dismiss(ann.notes.sync.refused[0]!);
+    await expect.poll(() => onOutdated.mock.calls, soon).toHaveLength(1);
+    expect(() => write(ann.text)).toThrow('The text is closed');
+  });
+
+  it('a live editor is closed for good', async () => {
+    const { backUp, lone, remote, restore, stored } = await scene();
+    await remote.put({ _id: 'a', text: 'tea' } as never);
+    await backUp();
+    const doc = new Y.Doc();
+    const provider = new WebsocketProvider(`${lone.node.url.replace('http', 'ws')}/notes/_collaborate`, 'a', doc, {
+      WebSocketPolyfill: WebSocket as never,
+      disableBc: true,
+    });
+    onTestFinished(() => {
+      provider.destroy();
+      doc.destroy();
+    });
+    await expect.poll(() => provider.synced, soon).toBe(true);
+    doc.getText('text').insert(3, ' spam');
+    await expect.poll(stored, soon).toBe('tea spam');
+    const closed = new Promise((resolve) => provider.once('closed', resolve));
+    await restore();
+    expect(await closed).toMatchObject({ code: 4404 });
+    doc.getText('text').insert(0, '!');
+    expect([provider.shouldConnect, await stored()]).toEqual([false, 'tea']);
+  });
+});
+
+it('stores no purged word again, whenever keys are typed, and lists the keys that it does not store', async () => {
+  const { lone, person, remote } = await scene();
+  for (let seed = 0; seed < sizeOfRun(20, 400); seed++) {
+    const [random, id] = [new SeededRandom(seed), `note${seed}`];
+    const ann = await person(id);
+    ann.text.replace('SECRET');
+    await ann.send();
+    const keys: string[] = [];
+    const type = async () => {
+      keys.push(`<${keys.length}>`);
+      ann.text.shared.insert(0, keys.at(-1)!);
+      if (random.chance(0.5)) await ann.draft.flush();
+    };
+    const purge = async () => {
+      await lone.post('/notes/_purge', { [id]: [(await remote.get(id))!._rev] });
+      if (random.chance(0.3)) await lone.post('/notes', { _id: id, text: 'anew' });
+    };
+    await (random.chance(0.5) ? ann.offline(() => purge().then(type)) : purge());
+    for (let left = 3; left > 0; left--) await random.pick([type, type, ann.send])();
+    await ann.send();
+    const sides = await remote.get(id).then((found) => (found ? lone.sidesOf<{ text: string; yjs: string }>(id) : []));
+    expect(sides.map(({ text, yjs }) => text + atob(yjs)).join(), `seed ${seed}`).not.toContain('SECRET');
+    const kept = [...sides.map(({ text }) => text), ...ann.refusals()].join();
+    for (const key of keys) expect(kept, `seed ${seed}`).toContain(key);
+    await ann.device.close();
+  }
+});
