@@ -53,10 +53,15 @@ export class RuledWorld extends LoneNode {
 
   /** A database with the card `a`. */
   async board(settings: Settings, first: Card = { votes: 0, labels: [] }) {
+    const board = await this.emptyBoard(settings);
+    await board.remote.put({ _id: 'a', ...first });
+    return board;
+  }
+
+  async emptyBoard(settings: Settings) {
     const name = `board${this.#count++}`;
     await this.client.createDatabase(name, settings);
     const remote = this.client.database<Card>(name);
-    await remote.put({ _id: 'a', ...first });
     /** Waits until the node shows the card so, and without a conflict. */
     const shows = (card: Card) => expect.poll(() => shownBy(remote), soon).toEqual(card);
     return { name, remote, shows };

@@ -18,7 +18,7 @@
 
 import { assert } from '../../errors/errors.ts';
 import type { AttachmentStub } from '../document.ts';
-import { type DigestFunction, generationOf, revisionGenerationMax } from '../graph/revision.ts';
+import { type DigestFunction, generationOf, type RevisionId, revisionGenerationMax } from '../graph/revision.ts';
 import { derivedTombstoneIdOf } from '../graph/tree-projection.ts';
 import { compareLeavesByWinnerRule } from '../graph/winner.ts';
 import { compareHlcStamps } from '../hlc-stamp.ts';
@@ -63,6 +63,7 @@ import {
   withInitialFieldVersions,
 } from './traced-field-versions.ts';
 import { joinWriteTimes, withWriteTimes } from './write-times.ts';
+import { supersededDefaultsAmong } from './yielding-roots.ts';
 
 /** Each edit of a document in conflict makes a revision of each other side. Sides beyond these stay as they are. */
 const updatedSidesMax = 8;
@@ -95,6 +96,8 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   const live = leaves.filter(({ deleted }) => !deleted).sort(compareLeavesByWinnerRule);
   const deletion = deletionOfAll(live, input);
   if (deletion || live.length < 2) return () => deletion ?? { kind: 'settled' };
+  const defaults = supersededDefaultsAmong(live.map(({ revision }) => revision));
+  if (defaults.length > 0) return () => endOf(defaults, input);
   // The winner may need three more generations. Only a malicious replicator can make a revision that has none left.
   if (generationOf(live[0]!.revision) > revisionGenerationMax - 3) return () => ({ kind: 'kept' });
   const bodies = typeof rule === 'string' ? [] : live.map(parseRevisionBody);
@@ -373,7 +376,16 @@ function stepsTo(
   return absorbed.length > 0 ? [step, revisionOf([step, ...absorbed], next, history)] : [step];
 }
 
-function tombstoneOf({ revision: parent }: ResolvableLeaf, { digest }: DocumentHistoryReader): MultiParentRevision {
+function endOf(revisions: readonly RevisionId[], { history, joinsAllSides }: LeafMergeInput): ConflictResolution {
+  if (!joinsAllSides) return { kind: 'ended', revisions };
+  const [revision, ...further] = revisions.map((each) => tombstoneOf({ revision: each }, history));
+  return { kind: 'merged', revision: revision!, further };
+}
+
+function tombstoneOf(
+  { revision: parent }: Pick<ResolvableLeaf, 'revision'>,
+  { digest }: DocumentHistoryReader,
+): MultiParentRevision {
   const [revision, body] = [derivedTombstoneIdOf(parent, digest), new TextEncoder().encode('{}')];
   return { revision, parents: [parent], deleted: true, body, attachments: [], stamp: undefined };
 }

@@ -31,6 +31,7 @@ import {
   type TalliedValue,
   tallyAfterEdit,
 } from './tallies.ts';
+import { isYieldingRoot } from './yielding-roots.ts';
 
 type VersionedDocument = VersionedField<FieldVersions>;
 type VectorChange = (
@@ -60,7 +61,7 @@ function mapTalliedFields<Of extends FieldVersionVector>(
 
 /**
  * Gives each counter and set of a revision a tally: the recorded one, or one that begins with this revision. A first revision
- * is an edit like any other, so two people who create one document both count.
+ * is an edit like any other, so two people who create one document both count. The number in a root that yields is no such edit.
  */
 export function withStartingTallies(
   own: VersionedDocument,
@@ -71,7 +72,8 @@ export function withStartingTallies(
   return mapTalliedFields(own, recorded ? [{ ...own, vector: recorded }] : [], scope, ({ value, vector }, [stored]) => {
     const tally = stored?.vector.tally;
     if (isTallyOfValue(tally, value)) return { ...vector, tally };
-    if (generationOf(revision) > 1) return { ...vector, tally: startTally(value, writeId) };
+    const isGiven = isYieldingRoot(revision) && !Array.isArray(value) && value !== 0;
+    if (generationOf(revision) > 1 || isGiven) return { ...vector, tally: startTally(value, writeId) };
     return { ...vector, tally: tallyAfterEdit(emptyTalliedValue(value), value, { writeId }) };
   });
 }

@@ -13,6 +13,7 @@ import { derivedTombstoneIdOf } from '../../../core/document/graph/tree-projecti
 import type { MultiParentRevision } from '../../../core/document/merge/conflict-resolution.ts';
 import { decodeFieldVersions } from '../../../core/document/merge/field-versions.ts';
 import { mergeConflictingLeaves } from '../../../core/document/merge/merge-leaves.ts';
+import { supersededDefaultsAmong } from '../../../core/document/merge/yielding-roots.ts';
 import { hasSameContent } from '../../../core/document/same-content.ts';
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import {
@@ -29,8 +30,15 @@ import { deviceHistoryReaderOf, toResolvableLeaf } from './history-reader.ts';
 
 export function resolveDeviceConflict(entry: DeviceDocumentEntry, context: DeviceWriteContext): DeviceDocumentEntry {
   const { digest, rule, rules } = context;
-  if (!rule) return joinOwnEqualSides(entry, context);
+  const end = (before: DeviceDocumentEntry, side: RevisionId) => {
+    const tombstone = { parents: [side], deleted: true, body: '{}' };
+    return addUnsentRevision(before, derivedTombstoneIdOf(side, digest), tombstone, context, {});
+  };
   const sides = deviceEntryLiveLeaves(entry);
+  if (!rule) {
+    const defaults = sides.some(({ isOwn }) => isOwn) ? supersededDefaultsAmong(sides.map(({ rev }) => rev)) : [];
+    return joinOwnEqualSides(defaults.reduce(end, entry), context);
+  }
   // Where nodes merge nothing, only this device can end a late merge of the sides that it has deleted.
   const deletions = entry.versions.filter(({ endsAll, isOwn }) => endsAll && isOwn && sides.length > 0);
   const isConcerned = entry.isParty || [...sides, ...deletions].some(({ isOwn }) => isOwn);
@@ -44,10 +52,6 @@ export function resolveDeviceConflict(entry: DeviceDocumentEntry, context: Devic
   const tombstones = deletions
     .filter(({ rev }) => isLeafRevision(history.graph, rev))
     .map((deletion) => ({ ...toResolvableLeaf(deletion), deleted: true }));
-  const end = (before: DeviceDocumentEntry, side: RevisionId) => {
-    const tombstone = { parents: [side], deleted: true, body: '{}' };
-    return addUnsentRevision(before, derivedTombstoneIdOf(side, digest), tombstone, context, {});
-  };
   const add = (before: DeviceDocumentEntry, merge: MultiParentRevision) => addUnsentMerge(before, merge, context);
   for (const some of rule === 'merge' || sides.length < 2 ? [sides] : rule.candidateSideSetsToMerge(sides)) {
     const resolution = mergeConflictingLeaves({

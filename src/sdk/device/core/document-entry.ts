@@ -28,6 +28,7 @@ import { descendantLeavesOf, revisionPathOf } from '../../../core/document/graph
 import type { FieldWriteIdAllocator } from '../../../core/document/merge/edit-field-versions.ts';
 import { wasMadeUnderFieldRules } from '../../../core/document/merge/field-rule-flags.ts';
 import type { FieldRules } from '../../../core/document/merge/field-rules.ts';
+import { isDefaultRevision } from '../../../core/document/merge/yielding-roots.ts';
 import type { TextMergeFunctions } from '../../../core/document/text/text-merge-rule.ts';
 import { assert } from '../../../core/errors/errors.ts';
 import {
@@ -149,6 +150,8 @@ export type DeviceEntryChange = (entry: DeviceDocumentEntry, context: DeviceWrit
 
 /** The `cut` of an id that may have a deleted past; see partial-entries.ts. */
 export const unknownPastCut = -1;
+/** The `cut` of an id that may have any past, and whose revisions no node has; see blind-creations.ts. */
+export const blindCut = -2;
 /** As on a node that has the default setting. */
 const revisionsLimit = 1_000;
 /** A device tells no other replica which branches have ended, so it remembers fewer of them than a node. */
@@ -234,6 +237,8 @@ export function unsentRevisionsToPush(
   const isMerge = (revision?: RevisionId) => findRevisionInDeviceEntry(entry, revision)?.isMerge;
   for (const { parents, revision } of nodes) {
     if (parents.length > 1) for (const each of [revision, ...parents]) needed.add(each);
+    // Other devices edit the same default, so the node needs it as their base.
+    if (isDefaultRevision(revision)) needed.add(revision);
     // A node counts an edit without the flag by its difference, and an edit with the flag only by its own field versions.
     if (!wasMadeUnderFieldRules(revision) && parents.some(wasMadeUnderFieldRules)) needed.add(parents[0]!);
     // A validation function has to see a person's edit without the changes that a merge has added to it.

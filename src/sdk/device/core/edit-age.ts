@@ -11,5 +11,5 @@ export function editAgeMsOf(
   nowMs: number,
 ): number | undefined {
   if (isUnchanged) return unchangedAgeMs;
-  return isOwn && (endsAll || !deleted) ? nowMs - ms! : undefined;
+  return isOwn && ms !== undefined && (endsAll || !deleted) ? nowMs - ms : undefined;
 }

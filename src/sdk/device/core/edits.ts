@@ -15,6 +15,7 @@ import type { MultiParentRevision } from '../../../core/document/merge/conflict-
 import type { KnownWrite } from '../../../core/document/merge/edit-field-versions.ts';
 import { revisionDigestUnderRules } from '../../../core/document/merge/field-rule-flags.ts';
 import { fieldVersionsForLocalEdit } from '../../../core/document/merge/recorded-field-versions.ts';
+import { digestOfYieldingRoot, type YieldingRootKind } from '../../../core/document/merge/yielding-roots.ts';
 import { liveLeafRevisionsOf, parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import {
   type DeviceDocumentEntry,
@@ -38,6 +39,8 @@ export interface DeviceEdit {
   readonly formerRev?: RevisionId | undefined;
   /** See upgraded-parents.ts. */
   readonly isUpgrade?: boolean;
+  /** Only of a first revision. */
+  readonly yields?: YieldingRootKind;
   /** See returned-values.ts. */
   readonly knownWrites?: readonly KnownWrite[];
   /** Those of a refused deletion of one side. Its retry means no more than that side, even if the others are gone. */
@@ -78,10 +81,12 @@ export function applyDeviceEdit(
   wanted: DeviceEdit,
   context: DeviceWriteContext,
 ): DeviceEditResult {
-  const { attachments = [], deleted = false, parents } = wanted;
+  const { attachments = [], deleted = false, parents, yields } = wanted;
   const { digest, rule, rules, writer } = context;
   let body = encodeUtf8(wanted.body);
-  if (typeof rule === 'object' && !deleted) {
+  // A default is one revision on all devices, whichever rules they know.
+  const isDefault = yields === 'default';
+  if (typeof rule === 'object' && !deleted && !isDefault) {
     const before = findRevisionInDeviceEntry(entry, parents[0])?.body;
     body = rule.attachCrdtState(body, before === undefined ? undefined : encodeUtf8(before), {
       digest,
@@ -92,9 +97,11 @@ export function applyDeviceEdit(
   }
   const attachmentDigests = attachments.map(({ blob, name }) => [name, blob] as const);
   // The key makes two people's equal edits two revisions. A node checks the id of one with several parents, and could not with a key.
-  const idempotencyKey = parents.length < 2 ? writer : undefined;
+  const idempotencyKey = parents.length < 2 && !isDefault ? writer : undefined;
   // An edit without field versions must not have the flag, so that a node derives them.
-  const flagged = revisionDigestUnderRules(digest, recordsFieldVersions(context) ? rules : undefined);
+  const flagged = yields
+    ? digestOfYieldingRoot(digest, yields)
+    : revisionDigestUnderRules(digest, recordsFieldVersions(context) ? rules : undefined);
   const rev = deriveRevisionId({ parents, deleted, body, attachmentDigests, idempotencyKey }, flagged);
   return { entry: addUnsentRevision(entry, rev, { ...wanted, body: decodeUtf8(body) }, context), rev };
 }
@@ -119,8 +126,9 @@ export function addUnsentRevision(
   context: DeviceWriteContext,
   ofMerge?: Partial<DeviceDocumentVersion>,
 ): DeviceDocumentEntry {
-  const { attachments, body, deleted = false, draft, formerRev, parents } = made;
-  const { isOutOfTouch, ms, rules, user } = context;
+  const { attachments, body, deleted = false, draft, formerRev, parents, yields } = made;
+  const { isOutOfTouch, rules, user } = context;
+  const ms = yields ? undefined : context.ms;
   const before = parseRevisionHistory(entry.history);
   if (findRevisionGraphNode(before, rev)) return entry;
   const node = { revision: rev, parents: normalizeRevisionParents(parents), deleted, stored: false };
@@ -130,7 +138,7 @@ export function addUnsentRevision(
   const others = deleted ? liveLeafRevisionsOf(graph).filter(isNamed).slice(0, keptSidesMax) : [];
   const keeps = others.length > 0 ? others : made.keeps;
   const endsAll = (graph.leaves[0]!.deleted && !keeps) || undefined;
-  const mayBeRedone = isOutOfTouch && !rules && !ofMerge && !deleted && parents.length < 2;
+  const mayBeRedone = isOutOfTouch && !rules && !ofMerge && !yields && !deleted && parents.length < 2;
   const unoffered = mayBeRedone ? (findRevisionInDeviceEntry(entry, parents[0])?.unoffered ?? 0) + 1 : undefined;
   const version = { rev, body, attachments, user, ms, isOwn: true, draft, endsAll, formerRev, keeps, unoffered };
   const grown = { ...entry, versions: [...entry.versions, version] };

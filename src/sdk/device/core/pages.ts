@@ -10,7 +10,7 @@
 
 import { assert } from '../../../core/errors/errors.ts';
 import { removedSyncedDocument, type SyncResponseFirstLine } from '../../../core/sync/synced-document.ts';
-import { type DeviceDocumentEntry, hasUnsentOrRefusedEdits, unknownPastCut } from './document-entry.ts';
+import { blindCut, type DeviceDocumentEntry, hasUnsentOrRefusedEdits, unknownPastCut } from './document-entry.ts';
 
 /** Every page stores this under `facts`, so entries and the position that they lead to are stored together. */
 export interface DeviceSyncMetadata
@@ -83,7 +83,9 @@ export class DeviceReplicaPageIndex {
 
   entry(id: string): DeviceDocumentEntry {
     const entry = this.entries.get(id) ?? removedSyncedDocument(id);
-    return entry.history || !this.facts.isPartial ? entry : { ...entry, cut: unknownPastCut };
+    const { isFilled, isPartial } = this.facts;
+    if (entry.history) return entry;
+    return { ...entry, cut: isFilled ? (isPartial ? unknownPastCut : undefined) : blindCut };
   }
 
   /** Gives the ids that have changed. */

@@ -5,10 +5,11 @@
  *
  *     above 0            older revisions than those in its history
  *     `unknownPastCut`   everything: the device did not know the id, but a deleted document may have had it
+ *     `blindCut`         everything, and a live document may have the id, too (blind-creations.ts)
  *
  * Invariants:
- * 1. A partial entry is not pushed. A node would take a new document with the first body of a deleted one for an ancestor of the
- *    deletion, and an edit with a short path for a conflict.
+ * 1. A partial entry is not pushed. A new document would stand beside a deletion that it should follow, and a node would take
+ *    an edit with a short path for a conflict.
  * 2. A partial entry takes nothing from a node that lags, which may show a deleted document or an ancestor as a side. Only an id
  *    without revisions takes a document from the feed.
  * 3. So the device asks for the whole history by id, when it has an edit of the document or pulls a change of it. A batch
@@ -22,7 +23,9 @@ import {
   type SyncedDocument,
   type SyncedDocumentRemovalInfo,
 } from '../../../core/sync/synced-document.ts';
+import { placeBlindCreation } from './blind-creations.ts';
 import {
+  blindCut,
   clearDeviceEntryRevisions,
   type DeviceDocumentEntry,
   type DeviceWriteContext,
@@ -42,6 +45,7 @@ export function completePartialEntry(
   context: DeviceWriteContext,
 ): DeviceDocumentEntry {
   const graph = parseRevisionHistory(answer.history || answer.known || '');
+  if (entry.cut === blindCut) return placeBlindCreation(entry, graph, context);
   const [winner] = graph.leaves;
   // A tab of an earlier release sends a partial entry, and leaves its `cut`.
   const isCreation = entry.cut === unknownPastCut && entry.unsent?.some((revision) => generationOf(revision) === 1);

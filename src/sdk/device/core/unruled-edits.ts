@@ -1,6 +1,6 @@
 /**
  * Makes edits again that a device made before it knew the database's `fields`, for pulled-batch.ts.
- * Without rules, equal edits of two people are one revision, and two votes would count as one.
+ * Such edits have no tallies and no times, and in earlier releases two people's equal votes were one revision.
  *
  *     base ── 2-a ── 3-b     becomes     base ── 2-c         with the content and the time of 3-b
  *
@@ -9,6 +9,7 @@
  */
 
 import { buildRevisionGraph, revisionGraphNodeOf } from '../../../core/document/graph/revision-graph.ts';
+import { isDefaultRevision } from '../../../core/document/merge/yielding-roots.ts';
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import {
   type DeviceDocumentEntry,
@@ -25,7 +26,7 @@ export function redoUnruledEdits(
   entry: DeviceDocumentEntry,
   context: DeviceWriteContext,
 ): DeviceDocumentEntry | undefined {
-  const { unsent = [] } = entry;
+  const unsent = entry.unsent?.filter((revision) => !isDefaultRevision(revision)) ?? [];
   const last = findRevisionInDeviceEntry(entry, unsent[0]);
   if (!context.rules || !recordsFieldVersions(context) || last?.unoffered !== unsent.length) return undefined;
   const graph = parseRevisionHistory(entry.history);

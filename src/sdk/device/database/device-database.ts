@@ -14,6 +14,7 @@ import type { DeviceDatabase, SyncStatus } from '../ports/device-types.ts';
 import type { DeviceSyncContext } from '../sync/sync-link.ts';
 import { followDeviceConflicts } from './conflicts.ts';
 import { checkBodyInView, type DeviceDatabaseView } from './database-views.ts';
+import { seedDeviceDatabase } from './defaults.ts';
 import { createDeviceDocumentCalls } from './document-calls.ts';
 import { DocumentDraft } from './draft.ts';
 import { deviceDeadlineMsDefault, waitForDocument, waitForFirstSync } from './first-sync.ts';
@@ -144,6 +145,8 @@ export function createDeviceDatabase<Body extends object>(
       database.checkNotDisposed();
       return fetchWritePermission(database.link, document);
     },
+
+    seed: (documents, call = {}) => seedDeviceDatabase(database, view, documents, call),
 
     async adopt(revisions, options) {
       database.checkNotDisposed();

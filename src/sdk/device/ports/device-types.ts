@@ -6,6 +6,7 @@ import type {
   Conflict,
   Doc,
   Id,
+  New,
   Rev,
   SchemaOptions,
   Settings,
@@ -239,6 +240,12 @@ export interface DeviceDatabase<Body extends object> extends ClientCallsOnDevice
    * @example await events.save(shownInDialog, { title });
    */
   save(seen: Doc<Body>, fields: Partial<Body>): Promise<Doc<Body>>;
+  /**
+   * Stores defaults and samples for the ids that nobody has used. They count as nobody's edit: they replace no value, add to no
+   * counter, and bring no deleted document back. So an app may call this at each start, also offline. It waits as `get` does.
+   * @example await household.seed([{ _id: 'settings', currency: 'EUR' }]);
+   */
+  seed(documents: readonly (New<Body> & { readonly _id: Id })[], options?: Call): Promise<void>;
   /**
    * Opens a document for a person who types into it. Close the draft when the person leaves the document.
    * @example const draft = memos.draft(id); field.oninput = () => draft.change({ text: field.value });

@@ -1,6 +1,7 @@
 /** At a browser device's sign-in and sign-out: stores the user's name, hands over anonymous edits, clears replicas. */
 
-import { hasUnsentOrRefusedEdits } from '../core/document-entry.ts';
+import { takeOverBlindCreation } from '../core/blind-creations.ts';
+import { blindCut, hasUnsentOrRefusedEdits } from '../core/document-entry.ts';
 import { mergeDeviceDocumentEntries } from '../core/pulled-documents.ts';
 import { recordReturnedValues } from '../core/returned-values.ts';
 import type { DeviceStorage } from '../ports/storage.ts';
@@ -43,9 +44,12 @@ export async function transferAnonymousEdits({ from, to }: Record<'from' | 'to',
   }
   if (entries.length > 0)
     await to.change((pages, context) => ({
-      entries: entries.map((entry) =>
-        mergeDeviceDocumentEntries(pages.entry(entry.id), recordReturnedValues(entry, context)),
-      ),
+      entries: entries.map((entry) => {
+        const [own, other] = [pages.entry(entry.id), recordReturnedValues(entry, context)];
+        return other.cut === blindCut
+          ? takeOverBlindCreation(own, other, context)
+          : mergeDeviceDocumentEntries(own, other);
+      }),
     }));
   const handed = new Set(entries);
   await clearDeviceReplica(from, (entry) => hasUnsentOrRefusedEdits(entry) && !handed.has(entry));

@@ -2,6 +2,7 @@
 
 import { hasHttpStatus, isTransientError, RequestError } from '../../client/client-errors.ts';
 import {
+  blindCut,
   type DeviceDocumentEntry,
   type DeviceEntryChange,
   type DeviceWriteContext,
@@ -114,7 +115,10 @@ export class UnsentEditPusher {
     const mayResend = !(createIfNew && isResumed);
     const mayGo = (entry: DeviceDocumentEntry) =>
       !answered.has(unsentEditsFingerprint(entry)) && (mayResend || neverAcknowledgedRevisions(entry)?.length);
-    return () => this.outbox.next(replica.pending().filter(mayGo), Date.now());
+    // A full device cannot store a node's answer for an id, and its edits must not wait for one forever.
+    const unblocked = (entry: DeviceDocumentEntry) =>
+      replica.isFull && entry.cut === blindCut ? { ...entry, cut: undefined } : entry;
+    return () => this.outbox.next(replica.pending().filter(mayGo).map(unblocked), Date.now());
   }
 
   /** False when the storage is full. */

@@ -1,0 +1,149 @@
+/** Defaults, and documents that a device creates before its first sync, replace nothing that a person has written. */
+
+import { describe, expect, it } from 'vitest';
+import type { Database } from '../../src/sdk/client/client.ts';
+import type { Settings } from '../../src/sdk/device/device.ts';
+import {
+  type Card,
+  type Cards,
+  editCard,
+  noNetwork,
+  pullsOnly,
+  RuledWorld,
+  shownBy,
+  soon,
+  strategies,
+} from './ruled-world.ts';
+
+const world = new RuledWorld();
+const fields = { votes: 'counter', '*': 'latest' } as const;
+const defaults = { _id: 'a', title: 'EUR', col: 'light', votes: 10 };
+const seed = (cards: Cards) => cards.seed([defaults]);
+
+async function sidesOf(remote: Database<Card>) {
+  const winner = (await remote.get('a', { conflicts: true }))!;
+  return [winner, ...(await Promise.all((winner._conflicts ?? []).map((rev) => remote.get('a', { rev }))))];
+}
+
+const databases: Settings[] = [
+  {},
+  { strategy: 'multi-leader', resolver: 'merge' },
+  { resolver: 'last-write-wins' },
+  ...strategies.map((strategy) => ({ strategy, fields })),
+];
+
+describe.each(databases)('under %j', (settings) => {
+  /** Anna has begun with the defaults, or with a document of her own, and has chosen CHF and taken 6. Ben's phone is new. */
+  async function household(begin: (cards: Cards) => Promise<unknown> = seed) {
+    const { name, remote, shows } = await world.emptyBoard(settings);
+    const anna = await world.person(name);
+    await anna.tab(undefined, async (cards) => {
+      await begin(cards);
+      await cards.sent();
+      await editCard(cards, () => ({ title: 'CHF', votes: 4 }));
+      await cards.synced();
+    });
+    world.letTimePass();
+    return { anna, remote, shows, ben: await world.person(name, { isNew: true }) };
+  }
+  const beginnings = {
+    'the same defaults': seed,
+    'other defaults': (cards: Cards) => cards.seed([{ ...defaults, updatedAt: 1 }]),
+    'a document of a person': (cards: Cards) => cards.put(defaults),
+  };
+  const withoutTime = async (cards: Parameters<typeof shownBy>[0]) => ({ ...(await shownBy(cards)), updatedAt: 0 });
+
+  describe.each(Object.entries(beginnings))('after %s', (_, begin) => {
+    it.each([undefined, noNetwork])('defaults replace no value, and double no counter', async (line) => {
+      const { ben, remote } = await household(begin);
+      const before = await remote.get('a');
+      await ben.tab(line, seed);
+      expect(await ben.sync()).toEqual([]);
+      expect(await remote.get('a', { conflicts: true })).toEqual(before);
+      expect(await ben.shown()).toEqual(await shownBy(remote));
+    });
+
+    it('defaults bring no deleted sample back', async () => {
+      const { ben, remote } = await household(begin);
+      await remote.remove((await remote.get('a'))!);
+      await ben.tab(noNetwork, seed);
+      expect(await ben.shown()).toMatchObject({ title: 'EUR' });
+      expect(await ben.sync()).toEqual([]);
+      await ben.tab(undefined, seed);
+      expect([await shownBy(remote), await ben.shown()]).toEqual([{}, {}]);
+    });
+
+    it('an offline edit of the defaults merges, or loses visibly', async () => {
+      const { ben, remote, shows } = await household(begin);
+      await ben.tab(noNetwork, seed);
+      await ben.edit(() => ({ col: 'dark' }));
+      expect(await ben.sync()).toEqual([]);
+      if (begin === seed && (settings.fields || settings.resolver === 'merge'))
+        return shows({ title: 'CHF', col: 'dark', votes: 4 });
+      expect(await sidesOf(remote)).toMatchObject([{ title: 'CHF', votes: 4 }, { col: 'dark' }]);
+    });
+  });
+
+  it.each(['the same defaults', 'other defaults'] as const)('a deleted sample takes %s along', async (beginning) => {
+    const { name, remote } = await world.emptyBoard(settings);
+    const [anna, ben] = [await world.person(name), await world.person(name, { isNew: true })];
+    await anna.tab(noNetwork, beginnings[beginning]);
+    await ben.tab(noNetwork, (cards) => seed(cards).then(async () => cards.remove((await cards.get('a'))!)));
+    for (const person of [anna, ben]) expect(await person.sync()).toEqual([]);
+    expect(await remote.get('a')).toBeUndefined();
+  });
+
+  it('devices that send different defaults at once leave one of them', async () => {
+    const { name, remote } = await world.emptyBoard(settings);
+    const people = [await world.person(name), await world.person(name)];
+    // Each hears that the id is free before the other one's default arrives.
+    for (const [at, { tab }] of people.entries())
+      await tab(pullsOnly, async (cards) => {
+        await cards.seed([{ ...defaults, updatedAt: at }]);
+        await expect.poll(() => cards.sync.reason, soon).toBeDefined();
+      });
+    for (const person of [...people, ...people]) expect(await person.sync()).toEqual([]);
+    await expect.poll(() => withoutTime(remote), soon).toEqual({ title: 'EUR', col: 'light', votes: 10, updatedAt: 0 });
+  });
+
+  it.each([0, 3])('a document that a new device creates offline, with %i edits, loses visibly', async (edits) => {
+    const { ben, remote } = await household();
+    await ben.tab(noNetwork, (cards) => cards.update('a', (now) => now ?? defaults));
+    for (let count = 0; count < edits; count += 1) await ben.edit(() => ({ updatedAt: count }));
+    expect(await ben.sync()).toEqual([]);
+    expect(await sidesOf(remote)).toMatchObject([
+      { title: 'CHF', votes: 4 },
+      { title: 'EUR', votes: 10 },
+    ]);
+  });
+
+  it('a new device that creates and deletes a document deletes no other one', async () => {
+    const { ben, shows } = await household();
+    await ben.tab(noNetwork, async (cards) => cards.remove(await cards.put(defaults)));
+    await ben.sync();
+    await shows({ title: 'CHF', col: 'light', votes: 4 });
+  });
+});
+
+it('counts the votes of two new devices from the same defaults', async () => {
+  const { name, shows } = await world.emptyBoard({ fields });
+  const people = [await world.person(name, { isNew: true }), await world.person(name, { isNew: true })];
+  for (const person of people) {
+    await person.tab(noNetwork, seed);
+    await person.edit(({ votes }) => ({ votes: votes! - 1 }));
+  }
+  for (const person of people) await person.sync();
+  await shows({ title: 'EUR', col: 'light', votes: 8 });
+});
+
+it('sends the files of a default, and refuses one that could not be the same on all devices', async () => {
+  const { name, remote } = await world.emptyBoard({});
+  await (await world.person(name)).tab(undefined, async (cards) => {
+    await cards.seed([{ _id: 'a', _attachments: { logo: { content_type: 'text/plain', data: btoa('hello') } } }]);
+    await cards.sent();
+    await expect(cards.seed([{} as never])).rejects.toThrow('A default needs an _id');
+    await expect(cards.seed([{ _id: 'b' }, { _id: 'b' }])).rejects.toThrow('an _id of its own');
+    await expect(cards.seed({ _id: 'b' } as never)).rejects.toThrow('an array');
+  });
+  expect(await (await remote.attachment('a', 'logo'))?.text()).toBe('hello');
+});

@@ -1,0 +1,136 @@
+/** Random stories of three people with two documents and few values, so that equal edits are common. story-model.ts has the law. */
+
+import { describe, expect, it } from 'vitest';
+import { SeededRandom } from '../../simulation/random.ts';
+import type { Settings } from '../../src/sdk/device/device.ts';
+import { collect } from '../client/scene.ts';
+import { sizeOfRun } from '../runner/cases.ts';
+import { type Card, type Cards, noNetwork, pullsOnly, RuledWorld, soon, strategies } from './ruled-world.ts';
+import { brokenLawsOf, type Deed, type Fields } from './story-model.ts';
+
+const world = new RuledWorld();
+const ids = ['a', 'b'];
+const names = ['title', 'col'] as const;
+const stepCount = 24;
+
+const fieldsOf = ({ col, title }: Card): Fields => ({ col, title });
+
+class Story {
+  readonly lines: string[] = [];
+  readonly deeds: Deed[] = [];
+  readonly atNode = new Set<Deed>();
+  readonly random: SeededRandom;
+
+  constructor(seed: number) {
+    this.random = new SeededRandom(seed);
+  }
+
+  value(): string {
+    return this.random.pick(['x', 'y']);
+  }
+}
+
+async function personOf(story: Story, who: string, database: string, isNew: boolean) {
+  const { random } = story;
+  const phone = await world.person(database, { isNew });
+  const received = new Set<Deed>();
+  const blindIds = new Set<string>();
+  const found = new Set<Deed>();
+  let hasSynced = !isNew;
+
+  function did(id: string, wrote: Fields | undefined): void {
+    const deed = { id, wrote, found: blindIds.has(id) ? found : undefined, received: new Set(received) };
+    story.deeds.push(deed);
+    received.add(deed);
+    story.lines.push(`${who} ${wrote ? `writes ${JSON.stringify(wrote)} in` : 'deletes'} ${id}`);
+  }
+
+  function pulled(): void {
+    for (const deed of story.atNode) for (const set of hasSynced ? [received] : [received, found]) set.add(deed);
+    hasSynced = true;
+    blindIds.clear();
+  }
+
+  async function act(cards: Cards, id: string): Promise<void> {
+    const card = await cards.get(id);
+    const conflict = (await collect(cards.conflicts())).find((each) => each.id === id);
+    if (!card && random.chance(0.5)) {
+      const title = random.pick(['x', 'x', 'default']);
+      story.lines.push(`${who} seeds ${id} with ${title}`);
+      await cards.seed([{ _id: id, title, col: 'x' }]);
+    } else if (!card) {
+      const wrote = { title: story.value(), col: story.value() };
+      if (!hasSynced) blindIds.add(id);
+      await cards.put({ _id: id, ...wrote });
+      did(id, wrote);
+    } else if (random.chance(0.2)) {
+      await cards.remove(card);
+      did(id, undefined);
+    } else if (conflict && random.chance(0.5)) {
+      const { document, rev } = random.pick(conflict.sides);
+      await cards.settle(conflict, { keep: rev });
+      const contested = names.filter((name) => conflict.sides.some((side) => side.document[name] !== document[name]));
+      did(id, Object.fromEntries(contested.map((name) => [name, document[name]])));
+    } else {
+      const name = random.pick(names);
+      const wrote = { [name]: card[name] === 'x' ? 'y' : 'x' };
+      await cards.update(id, (now) => ({ ...now, ...wrote }));
+      did(id, wrote);
+    }
+  }
+
+  return {
+    act: () => phone.tab(noNetwork, (cards) => act(cards, random.chance(0.75) ? 'a' : 'b')),
+    async pull() {
+      story.lines.push(`${who} pulls`);
+      await phone.tab(pullsOnly, (cards) =>
+        expect.poll(() => cards.sync.state === 'synced' || cards.sync.reason, soon).toBeTruthy(),
+      );
+      pulled();
+    },
+    async sync() {
+      story.lines.push(`${who} syncs`);
+      expect(await phone.sync()).toEqual([]);
+      await world.node.databases.get(database).conflictsSettled();
+      pulled();
+      for (const deed of received) story.atNode.add(deed);
+    },
+    shown: (id: string) => phone.tab(noNetwork, (cards) => cards.get(id, { conflicts: true })),
+  };
+}
+
+async function tell(settings: Settings, seed: number): Promise<void> {
+  const story = new Story(seed);
+  const { random } = story;
+  const { name, remote } = await world.emptyBoard(settings);
+  const people = [
+    await personOf(story, 'Anna', name, false),
+    await personOf(story, 'Ben', name, random.chance(0.5)),
+    await personOf(story, 'Cleo', name, true),
+  ];
+  for (let step = 0; step < stepCount; step += 1) {
+    await random.pick(people)[random.pick(['act', 'act', 'act', 'act', 'sync', 'sync', 'pull'] as const)]();
+    world.letTimePass();
+  }
+  for (const person of [...people, ...people, ...people]) await person.sync();
+  for (const id of ids) {
+    const winner = await remote.get(id, { conflicts: true });
+    const others = await Promise.all((winner?._conflicts ?? []).map((rev) => remote.get(id, { rev })));
+    const sides = (winner ? [winner, ...others] : []).map((side) => fieldsOf(side!));
+    const deeds = story.deeds.filter((deed) => deed.id === id);
+    const told = `seed ${seed}, ${id} has ${JSON.stringify(sides)}\n${story.lines.join('\n')}\n`;
+    expect(brokenLawsOf(deeds, sides, settings.fields !== undefined), told).toEqual([]);
+    for (const person of people) expect(await person.shown(id), told).toEqual(winner);
+  }
+}
+
+const databases = strategies.flatMap((strategy) => [
+  { strategy },
+  { strategy, resolver: 'merge' },
+  { strategy, fields: { '*': 'latest' } },
+]) as Settings[];
+
+describe.each(databases)('under %j', (settings) => {
+  const seeds = Array.from({ length: sizeOfRun(12, 300) }, (_, at) => 1_000 * databases.indexOf(settings) + at);
+  it.each(seeds)('no deed of a person is silently gone in story %i', (seed) => tell(settings, seed));
+});
