@@ -106,6 +106,18 @@ describe.each(databases)('under %j', (settings) => {
     await expect.poll(() => withoutTime(remote), soon).toEqual({ title: 'EUR', col: 'light', votes: 10, updatedAt: 0 });
   });
 
+  it('a default that waits to be sent brings back nothing that was created and deleted meanwhile', async () => {
+    const { name, remote } = await world.emptyBoard(settings);
+    const ben = await world.person(name);
+    await ben.tab(pullsOnly, async (cards) => {
+      await seed(cards);
+      await expect.poll(() => cards.sync.reason, soon).toBeDefined();
+    });
+    await remote.remove(await remote.put(defaults));
+    expect(await ben.sync()).toEqual([]);
+    expect(await remote.get('a')).toBeUndefined();
+  });
+
   it.each([0, 3])('a document that a new device creates offline, with %i edits, loses visibly', async (edits) => {
     const { ben, remote } = await household();
     await ben.tab(noNetwork, (cards) => cards.update('a', (now) => now ?? defaults));

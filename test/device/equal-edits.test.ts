@@ -84,6 +84,7 @@ async function withUnjoinedSides() {
 it('shows no conflict between equal sides of other people, and an edit follows both', async () => {
   const { values, ann } = await withUnjoinedSides();
   expect(await collect(ann.notes.conflicts())).toEqual([]);
+  expect(await ann.notes.get('job', { conflicts: true })).not.toHaveProperty('_conflicts');
   expect(await values()).toEqual([1, 1]);
   await ann.notes.update('job', patch({ n: 2 }));
   await ann.notes.sent();

@@ -7,13 +7,14 @@
  * thousand devices need not send the same merge.
  */
 
+import { purgeLeafRevisions } from '../../../core/document/graph/graph-trimming.ts';
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import { isLeafRevision } from '../../../core/document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf } from '../../../core/document/graph/tree-projection.ts';
 import type { MultiParentRevision } from '../../../core/document/merge/conflict-resolution.ts';
 import { decodeFieldVersions } from '../../../core/document/merge/field-versions.ts';
 import { mergeConflictingLeaves } from '../../../core/document/merge/merge-leaves.ts';
-import { supersededDefaultsAmong } from '../../../core/document/merge/yielding-roots.ts';
+import { isDefaultRevision, supersededDefaultsAmong } from '../../../core/document/merge/yielding-roots.ts';
 import { hasSameContent } from '../../../core/document/same-content.ts';
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import {
@@ -23,12 +24,14 @@ import {
   deviceEntryLiveLeaves,
   findRevisionInDeviceEntry,
   liveLeavesKeyOf,
+  replaceDeviceEntryGraph,
 } from './document-entry.ts';
 import { addUnsentMerge, addUnsentRevision } from './edits.ts';
 import { joinOwnEqualSides } from './equal-sides.ts';
 import { deviceHistoryReaderOf, toResolvableLeaf } from './history-reader.ts';
 
-export function resolveDeviceConflict(entry: DeviceDocumentEntry, context: DeviceWriteContext): DeviceDocumentEntry {
+export function resolveDeviceConflict(given: DeviceDocumentEntry, context: DeviceWriteContext): DeviceDocumentEntry {
+  const entry = withoutLateDefault(given);
   const { digest, rule, rules } = context;
   const end = (before: DeviceDocumentEntry, side: RevisionId) => {
     const tombstone = { parents: [side], deleted: true, body: '{}' };
@@ -65,6 +68,16 @@ export function resolveDeviceConflict(entry: DeviceDocumentEntry, context: Devic
     if (next !== entry) return resolveDeviceConflict(next, context);
   }
   return entry;
+}
+
+/** Somebody may have used the id of a default while that waited to be sent, and may have deleted the document since. */
+function withoutLateDefault(entry: DeviceDocumentEntry): DeviceDocumentEntry {
+  const unsent = entry.unsent?.filter(isDefaultRevision) ?? [];
+  if (unsent.length === 0) return entry;
+  const graph = parseRevisionHistory(entry.history);
+  const late = unsent.filter((revision) => isLeafRevision(graph, revision));
+  const isLate = late.length > 0 && late.length < graph.leaves.length;
+  return isLate ? replaceDeviceEntryGraph(entry, purgeLeafRevisions(graph, late)) : entry;
 }
 
 /**

@@ -78,7 +78,7 @@ export async function* followDeviceQuery<Body>(
   let upgrade: unknown;
   const show = (row: DeviceQueryRow): Shown => {
     const { entry, id } = row;
-    const revisions = entry.versions[0]!.rev + (query.conflicts ? conflictingRevisionsOf(entry) : '');
+    const revisions = entry.versions[0]!.rev + (query.conflicts ? conflictingRevisionsOf(database, entry) : '');
     if (byId.get(id)?.[0] !== revisions) byId.set(id, [revisions, documentOf(database, row, query), id]);
     return byId.get(id)!;
   };

@@ -2,11 +2,15 @@
 
 import type { Doc, ReadOptions, Rev } from '../../client/types/client-types.ts';
 import { type DeviceDocumentEntry, deviceEntryLiveLeaves, findRevisionInDeviceEntry } from '../core/document-entry.ts';
+import { distinctSidesOf } from '../core/equal-sides.ts';
 import type { OpenedDeviceDatabase } from './open-device-database.ts';
 
 /** The value of `_conflicts`. */
-export function conflictingRevisionsOf(entry: DeviceDocumentEntry): readonly Rev[] {
-  const [, ...others] = deviceEntryLiveLeaves(entry);
+export function conflictingRevisionsOf<Body>(
+  database: OpenedDeviceDatabase<Body>,
+  entry: DeviceDocumentEntry,
+): readonly Rev[] {
+  const [, ...others] = distinctSidesOf(entry, database.link.replica.pages.facts);
   return others.map(({ rev }) => rev);
 }
 
@@ -17,7 +21,7 @@ export function readDeviceDocument<Body>(
 ): Doc<Body> | undefined {
   const { id } = entry;
   const version = rev ? findRevisionInDeviceEntry(entry, rev) : deviceEntryLiveLeaves(entry)[0];
-  const _conflicts = conflicts ? conflictingRevisionsOf(entry) : [];
+  const _conflicts = conflicts ? conflictingRevisionsOf(database, entry) : [];
   const isSide = rev || _conflicts.length > 0;
   if (isSide) database.sideReads.noteSides(id, rev);
   if (!version) return undefined;
