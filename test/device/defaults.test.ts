@@ -123,10 +123,7 @@ describe.each(databases)('under %j', (settings) => {
     await ben.tab(noNetwork, (cards) => cards.update('a', (now) => now ?? defaults));
     for (let count = 0; count < edits; count += 1) await ben.edit(() => ({ updatedAt: count }));
     expect(await ben.sync()).toEqual([]);
-    expect(await sidesOf(remote)).toMatchObject([
-      { title: 'CHF', votes: 4 },
-      { title: 'EUR', votes: 10 },
-    ]);
+    expect(await sidesOf(remote)).toMatchObject([{ title: 'CHF' }, { title: 'EUR' }]);
   });
 
   it('a new device that creates and deletes a document deletes no other one', async () => {

@@ -326,13 +326,10 @@ describe('a new document with the id of a deleted one that outgrew `_revs_limit`
     expect(await replicate(name, [await read(`${other}/cart`)])).toMatchObject([{ id: 'cart', error: 'forbidden' }]);
   });
 
-  it('is refused when a device made it before its first sync, and passes on a retry', async () => {
+  it('follows the deletion when a device made it before its first sync', async () => {
     const name = await withLongDeletion();
     const { notes, offline } = lone.phone(name);
     await offline(() => notes.put({ _id: 'cart', title: 'new' }));
-    await notes.synced();
-    expect(notes.sync.refused).toMatchObject([{ id: 'cart' }]);
-    await notes.retry(notes.sync.refused[0]!);
     await notes.synced();
     expect([(await read(`${name}/cart`)).title, notes.sync.refused]).toEqual(['new', []]);
   });

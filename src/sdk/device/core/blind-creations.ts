@@ -25,6 +25,7 @@ import {
   type DeviceWriteContext,
   deviceEntryLiveLeaves,
   encodeLeafHistory,
+  isCreatedHere,
   presentRevisionOf,
   recordsFieldVersions,
 } from './document-entry.ts';
@@ -38,19 +39,20 @@ export function placeBlindCreation(
   context: DeviceWriteContext,
 ): DeviceDocumentEntry {
   const [winner] = existing.leaves;
-  if (!winner || sharesHistory(entry, existing, context)) return { ...entry, cut: undefined };
+  if (!winner || !isCreatedHere(entry) || sharesHistory(entry, existing, context)) return { ...entry, cut: undefined };
   const redo = (before: DeviceDocumentEntry, version: DeviceDocumentVersion, place: Omit<DeviceEdit, 'body'>) => {
     const { attachments, body, formerRev = version.rev, ms = context.ms } = version;
     return applyDeviceEdit(before, { attachments, body, formerRev, ...place }, { ...context, ms }).entry;
   };
   const empty = clearDeviceEntryRevisions(entry);
   const [atWinner, parents] = [{ ...empty, history: encodeLeafHistory(existing, winner) }, [winner.revision]];
-  if (entry.sides === 0 && entry.unsent?.some(isDefaultRevision) && isDefaultRevision(winner.revision))
+  const yields = entry.unsent?.some(isDefaultRevision) ? 'edited_default' : 'creation';
+  if (entry.sides === 0 && yields === 'edited_default' && isDefaultRevision(winner.revision))
     return redo(atWinner, entry.versions[0]!, { parents, deleted: true });
   const sides = deviceEntryLiveLeaves(entry).filter(({ rev }) => !isDefaultRevision(rev));
   return winner.deleted
     ? sides.reduce((before, side) => redo(before, side, { parents }), atWinner)
-    : sides.reduce((before, side) => redo(before, side, { parents: [], yields: 'creation' }), empty);
+    : sides.reduce((before, side) => redo(before, side, { parents: [], yields }), empty);
 }
 
 /** Adds the blind creation of another replica on this device, as at a sign-in. A repeat changes nothing. */

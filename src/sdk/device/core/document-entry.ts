@@ -212,6 +212,11 @@ export function hasUnsentRevisions(entry: DeviceDocumentEntry): boolean {
   return Boolean(entry.unsent?.length);
 }
 
+/** False also for the retry of an edit whose base the replica has lost. */
+export function isCreatedHere({ unsent = [] }: DeviceDocumentEntry): boolean {
+  return unsent.some((revision) => generationOf(revision) === 1);
+}
+
 /** Whether the entry cannot go on before a node has answered for its id. Other unsent entries may be stale until they are sent. */
 export function awaitsAnswerById(entry: DeviceDocumentEntry): boolean {
   return Boolean(hasUnsentRevisions(entry) ? entry.cut : entry.isStale);

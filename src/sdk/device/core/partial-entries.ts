@@ -17,7 +17,6 @@
  */
 
 import { revisionWithAncestors } from '../../../core/document/graph/ancestors.ts';
-import { generationOf } from '../../../core/document/graph/revision.ts';
 import {
   parseRevisionHistory,
   type SyncedDocument,
@@ -31,6 +30,7 @@ import {
   type DeviceWriteContext,
   deviceEntryLiveLeaves,
   encodeLeafHistory,
+  isCreatedHere,
   unknownPastCut,
 } from './document-entry.ts';
 import { applyDeviceEdit } from './edits.ts';
@@ -48,7 +48,7 @@ export function completePartialEntry(
   if (entry.cut === blindCut) return placeBlindCreation(entry, graph, context);
   const [winner] = graph.leaves;
   // A tab of an earlier release sends a partial entry, and leaves its `cut`.
-  const isCreation = entry.cut === unknownPastCut && entry.unsent?.some((revision) => generationOf(revision) === 1);
+  const isCreation = entry.cut === unknownPastCut && isCreatedHere(entry);
   const past = isCreation && winner && revisionWithAncestors(graph, winner.revision);
   const deletion = past && graph.nodes.find(({ deleted, revision }) => deleted && past.has(revision));
   if (!deletion) return { ...entry, cut: undefined };
