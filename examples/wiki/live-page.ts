@@ -51,9 +51,10 @@ export function useLivePage(id: string, text: SharedText) {
 }
 
 async function connect(node: string, id: string, text: SharedText, awareness: Awareness) {
-  if (text.isGuessed) return undefined;
   const { database } = wiki.value;
-  await database.sent();
+  await database.synced();
+  // The connection would bring a refused text to the node, also one that a restore has taken away.
+  if (text.isGuessed || database.sync.refused.some((edit) => edit.id === id)) return undefined;
   const room = encodeURIComponent(id);
   const answer = await tercet.request(`/${database.name}/_collaborate/${room}`, { method: 'POST' });
   const { token, reason } = await answer.json();

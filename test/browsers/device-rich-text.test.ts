@@ -5,10 +5,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { Doc, type XmlElement, XmlText } from 'yjs';
+import { yjsDocToBodyFields } from '../../src/core/document/text/shared-text.ts';
 import { serve } from '../client/faulty-line.ts';
 import { DeviceWorld, password } from '../device/world.ts';
 import { bundle, root } from '../end-to-end/build.ts';
 import { launchChromium } from '../end-to-end/chromium.ts';
+import { blocksOf, element, paragraph } from '../support/rich-texts.ts';
 
 const world = new DeviceWorld(1);
 let browser: Browser;
@@ -37,6 +40,7 @@ async function site(database: string): Promise<string> {
       const authorization = 'Basic ' + btoa(credentials.name + ':' + credentials.password);
       const { token } = await (await fetch(base + '/a', { method: 'POST', headers: { authorization } })).json();
       new WebsocketProvider(base.replace('http', 'ws'), 'a', text.doc, { params: { token } });
+      Object.assign(window, { text });
     } else {
       const notes = openDevice('${url}', { credentials }).database(${name}, { resolver: 'text' });
       await notes.synced();
@@ -45,6 +49,8 @@ async function site(database: string): Promise<string> {
       text = new SharedText(draft, { author: () => user });
       Object.assign(window, { notes, draft, text });
     }
+    const showError = (message) => Object.assign(window, { told: message });
+    text.doc.on('afterTransaction', ({ changed, local }) => (window.hasEdited ||= local && changed.size > 0));
     ${sample}`;
   const folder = mkdtempSync(join(tmpdir(), 'tercet-tiptap-'));
   const outfile = join(folder, 'app.js');
@@ -93,7 +99,7 @@ it('merges what two people type into Tiptap offline, finds their words, and name
   const ann = await visit(`${url}/#ann`);
   await typeAt(ann, 1, '');
   expect(await ann.evaluate('draft.flush().then(() => draft.value)')).toBeUndefined();
-  await typeAt(ann, 1, '## Plan\nBuy **tea**');
+  await typeAt(ann, 1, '## Plan\nBuy **tea**\n');
   await expect.poll(async () => (await remote.get('a'))?.text).toBe('Plan\nBuy tea');
   const ben = await visit(`${url}/#ben`);
   const first = await ann.evaluate(html);
@@ -129,3 +135,38 @@ it('merges what two people type into Tiptap offline, finds their words, and name
   await ben.evaluate('text.restore(1)');
   for (const page of [ann, ben, live]) await shown(page, html).toBe(first);
 }, 120_000);
+
+function marked(words: string, marks: object): XmlElement {
+  const text = new XmlText();
+  text.insert(0, words, marks);
+  return element('paragraph', text);
+}
+
+function withAttribute(block: XmlElement, name: string, value: unknown): XmlElement {
+  block.setAttribute(name, value as string);
+  return block;
+}
+
+it.each<[name: string, last: () => XmlElement, isShown: boolean]>([
+  ['a block that the app lacks', () => element('taskList', element('taskItem', paragraph('milk'))), false],
+  ['a format that the app lacks', () => marked('milk', { highlight: {} }), false],
+  ['an attribute that the app lacks', () => withAttribute(paragraph('milk'), 'textAlign', 'right'), true],
+  ['an address that is no link', () => paragraph('milk'), true],
+  ['a heading at its end', () => withAttribute(element('heading', 'milk'), 'level', 2), true],
+])('changes nothing when a person opens a page with %s, and clicks into it', async (_, last, isShown) => {
+  const { name, remote } = await world.database({ strategy: 'multi-leader', resolver: 'text' });
+  const doc = new Doc();
+  blocksOf(doc).push([paragraph('tea at example.com'), last()]);
+  const { rev } = await remote.put({ _id: 'a', ...yjsDocToBodyFields(doc) });
+  const url = await site(name);
+  for (const user of ['ann', 'live']) {
+    const page = await visit(`${url}/#${user}`);
+    await page.getByText('tea').click();
+    await page.keyboard.press('ArrowRight');
+    const state = await page.evaluate(
+      `({ hasEdited: Boolean(window.hasEdited), isEditable: ${editor}.isEditable, isTold: 'told' in window })`,
+    );
+    expect(state).toEqual({ hasEdited: false, isEditable: isShown, isTold: !isShown });
+  }
+  expect((await remote.get('a'))!._rev).toBe(rev);
+});
