@@ -318,7 +318,7 @@ test('the report names no deleted document as restored and none twice, and says 
 
   await ask('PUT /copy');
   await ask('POST /copy/_bulk_docs', { docs: [{ _id: 'ax', _rev: live }, ...docs], new_edits: false });
-  const text = await restore('--database', 'shop', '--as', 'copy', '--dry-run');
+  const text = await restore('--database', 'shop', '--as', 'copy', '--fast-forward', '--dry-run');
   expect(text).toContain('Deleted: "ax"');
   expect(text).not.toContain('Restored:');
 });

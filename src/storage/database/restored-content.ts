@@ -24,8 +24,8 @@ import { sha256Digest128 } from '../../core/runtime/digest.ts';
 /** A document as a node has it now. */
 export interface PresentDocument {
   readonly id: string;
-  /** The live leaves, the winner first, each with the digest of its content. */
-  readonly sides: readonly { readonly rev: string; readonly content: string }[];
+  /** The live leaves, the winner first, each with the digest of its content and the time of its stamp. Nodes up to 0.5.0 tell no time. */
+  readonly sides: readonly { readonly rev: string; readonly content: string; readonly ms?: number | undefined }[];
   /** The winner of a deleted document. */
   readonly tombstone?: string | undefined;
   /** Whether the winner has the state of a shared text. */

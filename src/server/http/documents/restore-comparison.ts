@@ -1,5 +1,5 @@
 /**
- * Shows `tercet restore --overwrite` the present state of a database, for the handler of `_restore`. Such a request changes nothing.
+ * Shows `tercet restore` the present state of a database, for the handler of `_restore`. Such a request changes nothing.
  * It is routed like a write, so that the replica which answers it also decides on the edits that follow.
  *
  *     {"compare":{"catch_up":true}}                          →  {"behind":["what n3 alone has of …"]}
@@ -75,11 +75,10 @@ async function listLiveIds(database: Database, request: JsonObject): Promise<rea
 async function readPresent(database: Database, id: string): Promise<PresentDocument> {
   const found = database.read(id, { conflicts: true });
   if (found.kind !== 'found') return { id, sides: [], tombstone: database.allDocumentsByIds([id])[0]?.revision };
-  const { content, hasTextState, rev, whole } = describeSide(found.document);
-  const sides = [{ rev, content }];
+  const { hasTextState, side, whole } = describeSide(found.document);
+  const sides = [side];
   for (const loser of database.openRevisions(id, found.document.conflicts ?? [])) {
-    if (loser.kind === 'found')
-      sides.push({ rev: loser.document.revision, content: describeSide(loser.document).content });
+    if (loser.kind === 'found') sides.push(describeSide(loser.document).side);
   }
   if (!hasTextState) return { id, sides };
   const read = () => ({ input: whole, weight: whole.length * textMergeWeightPerByte });
@@ -93,8 +92,7 @@ function describeSide(document: DocumentRevision) {
   const body = withoutSharedTextState(whole);
   const attachments = document.attachments.map(({ contentType, digest, name }) => [name, contentType, digest] as const);
   return {
-    rev: document.revision,
-    content: digestOfRestorableContent(body, attachments),
+    side: { rev: document.revision, content: digestOfRestorableContent(body, attachments), ms: document.stamp?.ms },
     hasTextState: body !== whole,
     whole,
   };

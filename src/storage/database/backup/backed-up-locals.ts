@@ -5,6 +5,9 @@ import type { LocalDocument } from '../local-documents.ts';
 import { bucketRecordDocumentId, releaseRecordDocumentId } from '../settings-document.ts';
 import { unfinishedRestoreIdPrefix } from '../unfinished-restores.ts';
 
+/** The lists of revisions that restores have written; see tools/backup/restore/older-states.ts. */
+export const restoredRevisionsIdPrefix = '_local/tercet-restored-';
+
 export function isLocalDocumentBackedUp(database: string, { body, id }: LocalDocument): boolean {
   const isOfCluster = database === '_users' && (id === bucketRecordDocumentId || id === releaseRecordDocumentId);
   return !isOfCluster && !isNoteOfBackupCommands(database, id) && !isReplicationCheckpoint(body);
@@ -12,6 +15,7 @@ export function isLocalDocumentBackedUp(database: string, { body, id }: LocalDoc
 
 /** These notes are about the cluster that has them, and would be wrong in a restored one. */
 export function isNoteOfBackupCommands(database: string, id: string): boolean {
+  if (id.startsWith(restoredRevisionsIdPrefix)) return true;
   return database === '_users' && (id === backupTargetsId || id.startsWith(unfinishedRestoreIdPrefix));
 }
 

@@ -25,6 +25,7 @@ import {
   type DocumentRestoreOutcome,
   toBackupLeafRevision,
 } from './documents.ts';
+import { OlderStates } from './older-states.ts';
 import type { RestoreOptions } from './options.ts';
 import { type DatabaseRestoreResult, RestoreOutcomeTally } from './outcome-tally.ts';
 import { type OverwriteEdit, type OverwritePlan, planDocumentOverwrite } from './overwrite-plan.ts';
@@ -76,6 +77,7 @@ export class DatabaseOverwriter {
   readonly #node: RunningNodeClient;
   readonly #options: OverwriterOptions;
   readonly #requests: RestoreRequestSender;
+  readonly #olderStates: OlderStates;
   readonly #tally: RestoreOutcomeTally;
   readonly #designIds = new Set<string>();
   readonly #closedConflicts = new ListedIds();
@@ -92,6 +94,7 @@ export class DatabaseOverwriter {
     this.#node = node;
     this.#options = options;
     this.#requests = new RestoreRequestSender(node, adminDatabaseUrlPath(options.name));
+    this.#olderStates = new OlderStates(node, adminDatabaseUrlPath(options.name), options.backupTimeMs);
     this.#tally = new RestoreOutcomeTally(options.name, options.progress, options.settings.documents);
   }
 
@@ -212,6 +215,7 @@ export class DatabaseOverwriter {
         for (const [rank, leaf] of reopened.entries())
           sides.push([document, await payloadOf({ ...leaf, ...reopenSide(leaf, rank) })]);
     }
+    await this.#olderStates.record([...new Set(joins.flatMap(([{ leaves }]) => leaves))]);
     await this.#write(joins, 'revisions');
     await this.#write(edits, 'edits');
     await this.#write(

@@ -25,6 +25,7 @@ import {
   toBackupLeafRevision,
 } from './documents.ts';
 import type { RestoreJournal } from './journal.ts';
+import { OlderStates } from './older-states.ts';
 import type { RestoreOptions } from './options.ts';
 import { type DatabaseRestoreResult, RestoreOutcomeTally } from './outcome-tally.ts';
 import {
@@ -46,6 +47,7 @@ import { restoredCopyLosesTemplateRules, withNonMergingResolver } from './templa
 interface DatabaseRestoreOptions extends RestoreOptions {
   readonly name: string;
   readonly settings: BackupDatabaseHeader;
+  readonly backupTimeMs: number;
   readonly journal: RestoreJournal;
   readonly guard: RestoreDamageGuard;
 }
@@ -59,6 +61,7 @@ export class DatabaseRestorer {
   readonly #options: DatabaseRestoreOptions;
   readonly #path: string;
   readonly #requests: RestoreRequestSender;
+  readonly #olderStates: OlderStates;
   readonly #tally: RestoreOutcomeTally;
   readonly #isNew: boolean;
   readonly #isInUse: boolean;
@@ -75,6 +78,7 @@ export class DatabaseRestorer {
     this.#options = options;
     this.#path = adminDatabaseUrlPath(options.name);
     this.#requests = new RestoreRequestSender(node, this.#path);
+    this.#olderStates = new OlderStates(node, this.#path, options.backupTimeMs);
     this.#tally = new RestoreOutcomeTally(options.name, options.progress, options.settings.documents);
     this.#tally.notes.push(...prepared.notes);
     this.#isNew = prepared.isNew;
@@ -167,7 +171,8 @@ export class DatabaseRestorer {
   }
 
   async #restore(batch: readonly PendingDocument[]): Promise<void> {
-    const before = this.#isNew ? undefined : await this.#predictOutcomes(batch);
+    const before = this.#isNew ? undefined : await this.#keepWrittenAnew(batch, await this.#predictOutcomes(batch));
+    if (!this.#options.isDryRun) await this.#olderStates.record(batch.filter((_, at) => isNeeded(before?.[at])));
     const refusals = await this.#writeSound(batch, 'revisions', before);
     // A rule for conflicts may have resolved a conflict as soon as the revision was joined.
     const isContested = this.#options.revives && before?.some(({ outcome }) => outcome === 'conflict') === true;
@@ -198,9 +203,21 @@ export class DatabaseRestorer {
       this.#tally.addExample(edits[at]!.id, this.#countOutcome(edits[at]!.id, edits[at]!.outcome, refusal));
   }
 
+  /** Withholds all leaves of such a document, unless the operator has asked to replace it. */
+  async #keepWrittenAnew(
+    batch: readonly PendingDocument[],
+    predictions: readonly PredictedRestoreOutcome[],
+  ): Promise<readonly PredictedRestoreOutcome[]> {
+    if (this.#options.overwrites || this.#options.fastForwards) return predictions;
+    const ids = await this.#olderStates.findWrittenAnew(batch.filter((_, at) => predictions[at]!.present));
+    return predictions.map((each, at) =>
+      ids.has(batch[at]!.id) ? { ...each, outcome: isNeeded(each) ? 'kept' : each.outcome, isWithheld: true } : each,
+    );
+  }
+
   /** A deletion of the backup is named only where it follows a revision that the database has. */
   #addExample({ deleted, id, isWinner }: BackupLeafRevision, outcome: DocumentRestoreOutcome, present?: string): void {
-    if (!deleted) this.#tally.addExample(id, outcome);
+    if (!deleted || outcome === 'kept') this.#tally.addExample(id, outcome);
     else if (isWinner && outcome === 'restored' && present !== undefined) this.#tally.addExample(id, 'removed');
   }
 
@@ -236,14 +253,13 @@ export class DatabaseRestorer {
     kind: 'revisions' | 'edits',
     predictions?: readonly PredictedRestoreOutcome[],
   ): Promise<readonly RestoreRefusalReason[]> {
-    const isNeeded = (at: number) => !predictions || ['restored', 'conflict'].includes(predictions[at]!.outcome);
     const sound = documents.filter(({ damage }, at) => damage === undefined && !predictions?.[at]?.isWithheld);
     const refusals = await this.#write(sound, kind);
     let next = 0;
     return documents.map(({ damage }, at) => {
       if (predictions?.[at]?.isWithheld) return undefined;
       if (damage === undefined) return refusals[next++];
-      return isNeeded(at) ? this.#options.guard.refuseDocument(damage) : undefined;
+      return isNeeded(predictions?.[at]) ? this.#options.guard.refuseDocument(damage) : undefined;
     });
   }
 
@@ -266,6 +282,11 @@ export class DatabaseRestorer {
     const [refusal] = await this.#write([{ text, attachments: [], contents: Buffer.alloc(0) }], 'revisions');
     if (refusal !== undefined) this.#countOutcome(id, 'refused', refusal);
   }
+}
+
+/** Whether the database lacks the leaf, and gets it. @param predicted undefined: the database is new */
+function isNeeded(predicted: PredictedRestoreOutcome | undefined): boolean {
+  return predicted === undefined || predicted.outcome === 'restored' || predicted.outcome === 'conflict';
 }
 
 interface PreparedDatabase {

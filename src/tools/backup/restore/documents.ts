@@ -10,6 +10,7 @@
  *     3-x deleted, after 2-b      2-b                 deleted     it stays deleted, unless asked otherwise
  *     1502-x deleted, after 503   2-b                 deleted     2-b is withheld, because it would be a live branch
  *     1-z, written anew           2-b after 1-a       conflict    both are kept, and one of them is shown
+ *     1-a, written anew           2-b after 1-a       kept        2-b is withheld; older-states.ts tells this from the first row
  */
 
 import type { RevisionPath } from '../../../core/document/document.ts';
@@ -29,6 +30,7 @@ export type DocumentRestoreOutcome =
   | 'removed'
   | 'purged'
   | 'conflict'
+  | 'kept'
   | 'refused';
 export type RestoreOutcomeCounts = Map<DocumentRestoreOutcome, number>;
 
@@ -67,7 +69,7 @@ export interface PredictedRestoreOutcome {
   readonly outcome: DocumentRestoreOutcome;
   /** The revision that the database shows; undefined when there is none. */
   readonly present: string | undefined;
-  /** The restore must not join the revision, because that would undo a deletion. */
+  /** The restore must not join the revision, because that would undo a deletion or replace a new document. */
   readonly isWithheld?: boolean;
 }
 

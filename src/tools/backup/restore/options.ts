@@ -17,6 +17,8 @@ export interface RestoreOptions {
   readonly overwrites: boolean;
   /** Whether the database is deleted first. It keeps its rights. */
   readonly replaces: boolean;
+  /** Whether every ancestor of a backup's revision counts as an older state; see older-states.ts. */
+  readonly fastForwards: boolean;
   readonly withReplications: boolean;
   /** Whether an overwrite may use the backup of another cluster. */
   readonly acceptsOtherCluster: boolean;

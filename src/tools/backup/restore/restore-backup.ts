@@ -137,12 +137,13 @@ interface RestoreContext {
 }
 
 function restoreDatabases(names: readonly string[], context: RestoreContext): Promise<void> {
-  const { file, guard, journal, node, options, report } = context;
+  const { backupTimeMs, file, guard, journal, node, options, report } = context;
   // Whole databases are set back by overwriteDatabases alone.
   const overwrites = options.overwrites && options.database !== undefined && options.ids !== undefined;
   return forEachDatabaseInBackup(file, names, async (settings) => {
     const name = options.as ?? settings.database;
-    const database = await DatabaseRestorer.begin(node, { ...options, overwrites, name, guard, journal, settings });
+    const given = { ...options, overwrites, name, guard, journal, settings, backupTimeMs };
+    const database = await DatabaseRestorer.begin(node, given);
     return { addLine: (line) => database.addLine(line), end: async () => report.add(await database.end()) };
   });
 }

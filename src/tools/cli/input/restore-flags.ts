@@ -34,6 +34,9 @@ export const restoreFlags = {
     help: 'With --database: set its documents and settings back to the backup. Its rights stay, and no device drops a newer document.',
   },
   revive: { help: 'Bring back documents that were deleted since. With --overwrite: purged ones and accounts too.' },
+  'fast-forward': {
+    help: "Give the backup's later edits and deletions also to documents that were perhaps written anew.",
+  },
   replications: { help: 'Also the documents of _replicator, whose replications this cluster then runs too.' },
   attachments: {
     value: 'LOCATION',
@@ -85,6 +88,7 @@ export function parseRestoreOptions(values: CliFlagValues, progress: CliProgress
     revives: values.has('revive') || choice !== undefined,
     overwrites,
     replaces,
+    fastForwards: values.has('fast-forward'),
     rightsReport: new RestoreRightsReport(),
     withReplications: values.has('replications'),
     acceptsOtherCluster: values.has('other-cluster'),

@@ -20,6 +20,7 @@ const outcomeTexts: Readonly<Record<DocumentRestoreOutcome, string>> = {
   deleted: 'deleted since, and left so (--revive brings them back)',
   purged: 'purged since, and left so (--revive brings them back)',
   conflict: 'written anew since, or more often than _revs_limit: both versions are kept, as conflicts',
+  kept: 'perhaps written anew since, and left so (--fast-forward applies the later changes of the backup)',
   refused: 'refused',
 };
 
@@ -31,6 +32,7 @@ const exampleTitles: Readonly<Partial<Record<DocumentRestoreOutcome, string>>> =
   removed: 'Deleted',
   purged: 'Purged',
   conflict: 'In conflict',
+  kept: 'Perhaps written anew',
 };
 
 export class RestoreResultPrinter implements RestoreListener {
@@ -64,7 +66,10 @@ export class RestoreResultPrinter implements RestoreListener {
     this.#done += 1;
     for (const [outcome, count] of outcomeCounts)
       this.#outcomeCounts.set(outcome, (this.#outcomeCounts.get(outcome) ?? 0) + count);
-    const changes = this.#namesChanges ? formatExamples(examples) : [];
+    // Only the operator can decide about a document that may have been written anew, so each run names it.
+    const changes = formatExamples(
+      new Map([...examples].filter(([outcome]) => this.#namesChanges || outcome === 'kept')),
+    );
     if (changes.length > 0) this.#changed += 1;
     const isListed = changes.length > 0 && this.#changed <= listedChangedDatabasesMax;
     if (this.#databases <= listedDatabasesMax || outcomeCounts.has('refused') || isListed) {
