@@ -2,8 +2,10 @@
 
 import { pathToFileURL } from 'node:url';
 import { afterAll, expect, test } from 'vitest';
+import { SeededRandom } from '../../simulation/random.ts';
 import { connect } from '../../src/sdk/client/client.ts';
-import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
+import { memoryStorage, openDevice, type Settings } from '../../src/sdk/device/device.ts';
+import { type Card, type Cards, strategies, vote } from '../device/ruled-world.ts';
 import { freePorts } from '../network/ports.ts';
 import { waitUntil } from '../support/waiting.ts';
 import { builtMain, releasedLibrary, releasedMain } from './build.ts';
@@ -117,3 +119,66 @@ test('a node of 0.5.0 lets no unverified write replace a value under `latest`', 
   await expect.poll(() => columnsOf('last')).toEqual(['todo']);
   expect(await columnsOf('card')).toEqual(['doing', 'todo']);
 });
+
+let startingWithLast: ReturnType<typeof startMixedCluster> | undefined;
+
+test.for(
+  strategies.flatMap((strategy) => [
+    { strategy },
+    { strategy, fields: { votes: 'counter', '*': 'latest' } },
+  ]) as Settings[],
+)(
+  'devices and nodes of 0.5.0 converge with present ones after equal edits, deletions and defaults: %j',
+  async (settings, context) => {
+    const released = releasedMain('0.5.0');
+    if (released === undefined) return context.skip(noHistory);
+    startingWithLast ??= startMixedCluster(released);
+    const urls = Object.values(await startingWithLast).map(({ url }) => url);
+    const earlier = await import(pathToFileURL(releasedLibrary('0.5.0', 'device')!).href);
+    const name = `story-${settings.strategy}-${'fields' in settings}`;
+    await connect(urls[0]!).createDatabase(name, settings);
+    const random = new SeededRandom(name.length);
+    const ids = ['a', 'b', 'c'];
+    const phones = urls.flatMap((url) =>
+      [openDevice, earlier.openDevice as typeof openDevice].map((open) => {
+        const storage = memoryStorage();
+        return async <Result>(isOnline: boolean, work: (cards: Cards) => Promise<Result>) => {
+          const device = open(isOnline ? url : [], { storage });
+          return work(device.database<Card>(name)).finally(() => device.close());
+        };
+      }),
+    );
+    const act = async (cards: Cards) => {
+      const _id = random.pick(ids);
+      const card = await cards.get(_id);
+      if (!card && cards.seed && random.chance(0.7)) await cards.seed([{ _id, title: 'x', votes: 10 }]);
+      else if (card && random.chance(0.15)) await cards.remove(card);
+      else
+        await cards.put({
+          _id,
+          votes: 0,
+          ...card,
+          ...random.pick([vote(card ?? {}), { title: random.pick(['x', 'y']) }]),
+        });
+    };
+    for (let step = 0; step < 60; step += 1)
+      await (random.chance(0.6)
+        ? random.pick(phones)(false, act)
+        : random.pick(phones)(true, (cards) => cards.synced()));
+
+    const read = (cards: Pick<Cards, 'get'>) => Promise.all(ids.map((id) => cards.get(id)));
+    const distinctViews = async () => {
+      const views = await Promise.all(urls.map((url) => read(connect(url).database<Card>(name))));
+      for (const phone of phones)
+        views.push(
+          await phone(true, async (cards) => {
+            await cards.synced();
+            expect(cards.sync.refused).toEqual([]);
+            return read(cards);
+          }),
+        );
+      return new Set(views.map((view) => JSON.stringify(view.map((card) => [card?._rev, card?.title, card?.votes]))));
+    };
+    await waitUntil('all show the same', async () => (await distinctViews()).size === 1);
+  },
+);
