@@ -5,7 +5,10 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { yjsDocOfDocumentBody, yjsDocToBodyFields } from '../../src/core/document/text/shared-text.ts';
+import { portableDigest128 } from '../../src/sdk/client/ids/sha256.ts';
 import type * as DeviceEntry from '../../src/sdk/device/device.ts';
+import { loadTextMergeRule } from '../../src/sdk/device/storage/device-replica.ts';
 import { pageChunks } from '../client/page-bundle.ts';
 import { collect } from '../client/scene.ts';
 import { idsIn, LoneNode } from './lone-node.ts';
@@ -205,6 +208,31 @@ it('retries and dismisses refused edits offline', async () => {
   const [retried, dismissed] = notes.sync.refused;
   await Promise.all([notes.retry(retried!), notes.dismiss(dismissed!)]);
   expect([await idsIn(notes), notes.sync.refused, failedImports]).toEqual([[retried!.id], [], []]);
+});
+
+it('downloads Yjs for the first edit of a shared text, and not for other documents', async () => {
+  const download = vi.fn(loadTextMergeRule);
+  vi.stubGlobal('download', download);
+  const page = loadBundle(mkdtempSync(join(site, 'counted-')), (code) =>
+    code.replaceAll(' import(', ' globalThis.download('),
+  );
+  const world = await LoneNode.withNotes({});
+  const remote = world.client.database<Memo>('notes');
+  const shared = yjsDocToBodyFields(yjsDocOfDocumentBody({ text: 'tea\nrice\n' }, portableDigest128));
+  await remote.put({ _id: 'a', ...shared });
+  const device = page.openDevice('http://localhost', { storage: page.memoryStorage(), fetch: world.fetch });
+  onTestFinished(() => device.close());
+  const notes = device.database<Memo>('notes');
+  await notes.put({ _id: 'b', text: '3 apples' });
+  await notes.synced();
+  const seen = (await notes.get('a'))!;
+  await remote.put({ ...seen, text: 'green tea\nrice\n' });
+  await expect.poll(() => notes.get('a')).toMatchObject({ text: 'green tea\nrice\n' });
+  expect(download).not.toHaveBeenCalled();
+  await notes.save(seen, { text: 'tea\nrice\nmilk' });
+  expect(download).toHaveBeenCalledOnce();
+  await notes.sent();
+  expect(await world.sidesOf('a')).toMatchObject([{ text: 'green tea\nrice\nmilk' }]);
 });
 
 it('asks for Yjs before the first write, and stores edits although that download never ends', async () => {

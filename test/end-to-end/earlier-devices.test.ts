@@ -2,8 +2,10 @@
 
 import { pathToFileURL } from 'node:url';
 import { describe, expect, it, type TestContext } from 'vitest';
+import { SeededRandom } from '../../simulation/random.ts';
 import type { openDevice } from '../../src/sdk/device/device.ts';
 import { fields, noNetwork, RuledWorld, shownBy, soon, strategies, vote } from '../device/ruled-world.ts';
+import { runTextStory } from '../device/text-stories.ts';
 import { isLong } from '../runner/cases.ts';
 import { releasedLibrary } from './build.ts';
 
@@ -92,3 +94,24 @@ describe.each(isLong ? ['0.3.0', '0.4.0'] : ['0.4.0'])('a device of %s', (versio
     await expect.poll(() => shownBy(remote), soon).toEqual(merged);
   });
 });
+
+// It merges the other fields of a text's document by its own rule, while the node and the other device merge the text.
+describe.each([{}, { resolver: 'merge' }, { fields: { '*': 'latest' } }] as const)(
+  'a device of 0.5.0 under %j',
+  (settings) => {
+    it.for(isLong ? Array.from({ length: 40 }, (_, at) => at + 1) : [1, 5, 33])(
+      'loses no word of a shared text in the story %i',
+      async (seed, context) => {
+        const path = releasedLibrary('0.5.0', 'device');
+        if (path === undefined)
+          return context.skip('git has no history back to that release here: "git fetch --unshallow" brings it');
+        const open: typeof openDevice = (await import(pathToFileURL(path).href)).openDevice;
+        // Without a resolver, two such devices do not merge the document before a new one has written its text.
+        const second = Object.keys(settings).length > 0 ? { open } : {};
+        await runTextStory(world, settings, new SeededRandom(seed), (name) =>
+          Promise.all([world.person(name), world.person(name, second), world.person(name, { open })]),
+        );
+      },
+    );
+  },
+);

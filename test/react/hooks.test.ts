@@ -190,12 +190,12 @@ it('keeps a text open through new options, and names the person as its author', 
   await expect.poll(() => rows.get('a')).toMatchObject({ text: 'Hello' });
 });
 
-it('opens no text in a database that would not merge it, and says so', async () => {
+it('opens a text in a database without a resolver', async () => {
   const { page } = await scene({ _id: 'a', text: 'Hello' });
   await page.evaluate(`plain = page.database(name, {});
     plain.synced().then(() => page.probe({ open: (hooks) => hooks.useSharedText(plain, 'a') }))`);
-  await shown(page, 'page.latest.open.error?.message').toContain("the resolver 'text'");
-  expect(await page.evaluate('page.latest.open.text === undefined')).toBe(true);
+  await shown(page, 'page.latest.open.text?.shared.toString()').toBe('Hello');
+  expect(await page.evaluate('page.latest.open.error === undefined')).toBe(true);
 });
 
 it('tells of a refused edit that a draft and a text still show, until it is dismissed', async () => {

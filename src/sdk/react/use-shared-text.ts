@@ -21,7 +21,6 @@ let Text: typeof SharedText | undefined;
 /**
  * The shared text of a device's document, to which an editor binds. `author` defaults to the name of the person who is signed in.
  * Without an id it only loads Yjs, so that later texts open at once, and also offline.
- * The database needs the resolver `text`, on the nodes or as its option on the device.
  * @example const { text } = useSharedText(pages, id);
  */
 export function useSharedText<Body extends object>(
@@ -45,21 +44,16 @@ export function useSharedText<Body extends object>(
     let failure: Error | undefined;
     const update = () => {
       let { text } = shown;
-      const wrongRule = held?.draft && lacksTextRule(database) ? textRuleError : undefined;
       try {
-        if (Text && held?.draft && !failure && !wrongRule && !signal.aborted)
-          text ??= new Text(held.draft as TextDraft, textOptions);
+        if (Text && held?.draft && !failure && !signal.aborted) text ??= new Text(held.draft as TextDraft, textOptions);
       } catch (error) {
         failure = error as Error;
       }
-      const error = failure ?? wrongRule ?? held?.state.error;
+      const error = failure ?? held?.state.error;
       if (text === shown.text && error === shown.error) return;
       shown = { text, error };
       show(shown);
     };
-    const textRuleError = new Error(
-      "A shared text needs a database with the resolver 'text', or edits that meet stay apart.",
-    );
     signal.addEventListener('abort', () => shown.text?.close());
     held?.hold(update, signal);
     void import('../device/text/text.ts')
@@ -69,11 +63,4 @@ export function useSharedText<Body extends object>(
       )
       .then(update);
   });
-}
-
-/** False until the device has heard the database's rule. */
-function lacksTextRule(database: DataSource): boolean {
-  const { options, pages } = database.link?.().replica ?? {};
-  const rule = options?.resolver ?? pages?.facts.rule;
-  return rule !== 'text' && (rule !== undefined || pages?.facts.position !== undefined);
 }

@@ -645,7 +645,7 @@ export class Database {
   }
 
   #backgroundResolver(): BackgroundConflictResolver | undefined {
-    if (this.#retiredError !== undefined || this.#policySelector.chosen === undefined) return this.#resolver;
+    if (this.#retiredError !== undefined || this.#policySelector.wanted === undefined) return this.#resolver;
     this.#resolver ??= new BackgroundConflictResolver(this.#context, this, this.#policySelector, this.#writePath);
     return this.#resolver;
   }

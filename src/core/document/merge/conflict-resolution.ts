@@ -25,7 +25,15 @@ import type { TextMergeFunctions } from '../text/text-merge-rule.ts';
 import type { RevisionBodyAndAttachments } from './field-versions.ts';
 
 export type ConflictResolverName = 'last-write-wins' | 'merge' | 'text';
-export type FieldMergeRule = 'merge' | TextMergeFunctions;
+export type FieldMergeRule = 'merge' | TextMergeRule;
+
+export interface TextMergeRule extends TextMergeFunctions {
+  /**
+   * The document has chosen the rule, and not its database (document-resolver.ts). Texts that it cannot merge then fall back on `merge`.
+   * A database with the resolver `text` cannot do so, because its sides share one version vector for their different texts.
+   */
+  readonly isOfDocument?: boolean;
+}
 
 export interface ResolvableLeaf extends RevisionBodyAndAttachments {
   readonly revision: RevisionId;

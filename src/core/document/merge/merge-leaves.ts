@@ -111,8 +111,12 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   const dropped = leaves.flatMap(
     ({ deleted, revision }) => (deleted && readStoredFieldVersions(history, revision)?.dropped) || [],
   );
+  // Field versions may still show that only one side has written the text. Not so in a save, where `latest` would drop words.
+  const byFields = text?.isOfDocument && !history.isSynthetic && planLeafMerge({ ...input, rule: 'merge' });
   return () => {
     const fields = texts?.() ?? [];
+    if (byFields && fields.some((each) => each.text !== fields[0]!.text || each.yjs !== fields[0]!.yjs))
+      return byFields();
     const takesFirstText = (at: number) =>
       at in fields &&
       fields[at]!.text !== chosenBodies[at]!.text &&

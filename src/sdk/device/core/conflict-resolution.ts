@@ -17,6 +17,7 @@ import { mergeConflictingLeaves } from '../../../core/document/merge/merge-leave
 import { isDefaultRevision, supersededDefaultsAmong } from '../../../core/document/merge/yielding-roots.ts';
 import { hasSameContent } from '../../../core/document/same-content.ts';
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
+import { contextOfDocument } from './document-context.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,
@@ -30,7 +31,10 @@ import { addUnsentMerge, addUnsentRevision } from './edits.ts';
 import { joinOwnEqualSides } from './equal-sides.ts';
 import { deviceHistoryReaderOf, toResolvableLeaf } from './history-reader.ts';
 
-export function resolveDeviceConflict(given: DeviceDocumentEntry, context: DeviceWriteContext): DeviceDocumentEntry {
+export function resolveDeviceConflict(given: DeviceDocumentEntry, ofDatabase: DeviceWriteContext): DeviceDocumentEntry {
+  // The pull of a shared text needs no Yjs while there is nothing to merge.
+  const hasRivals = given.sides > 1 || given.versions.some(({ endsAll }) => endsAll);
+  const context = hasRivals ? contextOfDocument(ofDatabase, given) : ofDatabase;
   const entry = withoutLateDefault(given);
   const { digest, rule, rules } = context;
   const end = (before: DeviceDocumentEntry, side: RevisionId) => {

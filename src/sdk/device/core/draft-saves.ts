@@ -19,6 +19,7 @@ import { buildRevisionGraph, revisionGraphNodeOf } from '../../../core/document/
 import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
 import { parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
+import { contextOfDocument } from './document-context.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,
@@ -77,8 +78,9 @@ const draftsMax = 8;
 export function applyDraftSaveToDeviceEntry(
   before: DeviceDocumentEntry,
   given: DraftSave,
-  context: DeviceWriteContext,
+  ofDatabase: DeviceWriteContext,
 ): Saved {
+  const context = contextOfDocument(ofDatabase, before, given.wanted);
   const saving = { ...given, rev: presentRevisionOf(before, given.rev) };
   const { step } = saving;
   const { saves = [] } = before;

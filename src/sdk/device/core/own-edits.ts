@@ -7,6 +7,7 @@
 import { generationOf } from '../../../core/document/graph/revision.ts';
 import { hasSameAttachments } from '../../../core/document/same-content.ts';
 import { hashOfFieldValue, listChangedFields, writableFieldsOf } from './changed-fields.ts';
+import { contextOfDocument } from './document-context.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,
@@ -25,8 +26,9 @@ const ownWritesMax = 2_000;
 export function applyOwnEdit(
   stored: DeviceDocumentEntry,
   given: DeviceEdit,
-  context: DeviceWriteContext,
+  ofDatabase: DeviceWriteContext,
 ): DeviceEditResult {
+  const context = contextOfDocument(ofDatabase, stored, given.body);
   const joined = withJoinedParents(recordReturnedValues(stored, context), given, context);
   const [entry, edit] = withUpgradedParents(...joined, context);
   const { deleted, parents } = edit;

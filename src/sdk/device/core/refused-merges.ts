@@ -15,6 +15,7 @@ import {
 } from '../../../core/document/graph/revision-graph.ts';
 import { hasSameAttachments } from '../../../core/document/same-content.ts';
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
+import { contextOfDocument } from './document-context.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceWriteContext,
@@ -92,7 +93,11 @@ function redoEdit(
   const side = deviceEntryLiveLeaves(entry).find(({ isOwn }) => isOwn);
   if (!side || !seen || node.deleted || node.parents.length > 1) return undefined;
   if (!hasSameAttachments(edit.attachments, seen.attachments)) return undefined;
-  const body = mergedInto(side.body, { seen: seen.body, wanted: edit.body }, context);
+  const body = mergedInto(
+    side.body,
+    { seen: seen.body, wanted: edit.body },
+    contextOfDocument(context, entry, edit.body),
+  );
   if (body === undefined) return undefined;
   const again = withReturnedValues(
     former,

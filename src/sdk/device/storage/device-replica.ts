@@ -8,6 +8,7 @@ import { FieldWriteIdAllocator } from '../../../core/document/merge/edit-field-v
 import type { TextMergeFunctions } from '../../../core/document/text/text-merge-rule.ts';
 import { randomHex } from '../../client/ids/random-ids.ts';
 import { portableDigest128 } from '../../client/ids/sha256.ts';
+import type { TextRuleSource } from '../core/document-context.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,
@@ -25,6 +26,7 @@ import {
 import { mergeDeviceDocumentEntries } from '../core/pulled-documents.ts';
 import { applySaveCall, type RememberedSave, type SaveCall } from '../core/repeated-saves.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
+import { providedTextRule } from '../ports/provided-text-rule.ts';
 import {
   type DevicePageScanOptions,
   type DeviceStorage,
@@ -72,7 +74,9 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
   #nextCatchUp: Promise<void> | undefined;
   readonly #runs = new FieldWriteIdAllocator(randomHex(16));
   readonly #saves = new Map<string, readonly RememberedSave[]>();
-  #textRule: TextMergeFunctions | undefined;
+  #loadedTextRule: TextMergeFunctions | undefined;
+  /** Whether the present change has met a shared text before Yjs was loaded. */
+  #missedTextRule = false;
   /** The wait for a download of Yjs that has not ended. */
   #textRuleWait: Promise<void> | undefined;
   #changed: string[] = [];
@@ -170,14 +174,22 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
 
   /** Loads Yjs if the rule needs it. While that fails or stalls, edits are stored as plain texts, and the nodes merge them. */
   async loadRule(ofDatabase = this.pages.facts.rule): Promise<void> {
-    const { onFault, resolver = ofDatabase } = this.options;
-    if (this.#textRule || resolver !== 'text') return;
+    const { resolver = ofDatabase } = this.options;
+    if (resolver === 'text') await this.#loadTextRule();
+  }
+
+  get #textRule(): TextMergeFunctions | undefined {
+    return this.#loadedTextRule ?? providedTextRule.functions;
+  }
+
+  async #loadTextRule(): Promise<void> {
+    if (this.#textRule) return;
     this.#textRuleWait ??= new Promise((resolve) => {
       const timer = setTimeout(resolve, textRuleWaitMsMax);
       void loadTextMergeRule()
         .then(({ textMergeFunctions }) => {
-          this.#textRule = textMergeFunctions;
-        }, onFault)
+          this.#loadedTextRule = textMergeFunctions;
+        }, this.options.onFault)
         .finally(() => {
           clearTimeout(timer);
           this.#textRuleWait = undefined;
@@ -188,7 +200,7 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
   }
 
   /** @param told by a node, if the replica has not stored it yet */
-  writeContext(told: Partial<DeviceSyncMetadata> = this.pages.facts): DeviceWriteContext {
+  writeContext(told: Partial<DeviceSyncMetadata> = this.pages.facts): DeviceWriteContext & TextRuleSource {
     const { clockOffsetMs = 0, fields, isTimed } = told;
     const { author, isOutOfTouch, resolver = told.rule, tab, upgradedBodyOf, user } = this.options;
     const rule = resolver === 'text' ? this.#textRule : resolver;
@@ -196,6 +208,10 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
       digest: portableDigest128,
       rule,
       lacksTextRule: resolver === 'text' && !rule,
+      requestTextRule: () => {
+        this.#missedTextRule = !this.#textRule;
+        return this.#textRule;
+      },
       rules: fields,
       isOutOfTouch: isOutOfTouch?.(),
       timeOf: ({ isOwn, madeMs, ms }) => madeMs ?? (isOwn ? ms && ms + clockOffsetMs : undefined),
@@ -212,14 +228,27 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
 
   async #change(decide: Decide, access: DevicePageScanOptions['access']): Promise<void> {
     if (access !== 'read') await this.loadRule();
+    this.#missedTextRule = false;
+    await this.#attemptUntilCurrent((pages, context) => {
+      const change = decide(pages, context);
+      return this.#missedTextRule ? undefined : change;
+    }, access);
+    // Only the change itself can tell that it concerns a shared text. It is decided again after the wait for Yjs.
+    if (this.#missedTextRule) {
+      await this.#loadTextRule();
+      await this.#attemptUntilCurrent(decide, access);
+    }
+    // A tab that does not sync would ask for Yjs only at its first write, when the network may be gone.
+    if (access === 'read') void this.loadRule();
+  }
+
+  async #attemptUntilCurrent(decide: Decide, access: DevicePageScanOptions['access']): Promise<void> {
     const rescue: Decide = (pages) => ({
       entries: this.#rescued.map((entry) => mergeDeviceDocumentEntries(pages.entry(entry.id), entry)),
     });
     do {
       while (this.#rescued.length > 0) if (await this.#attempt(rescue, 'durable')) this.#rescued = [];
     } while (!(await this.#attempt(decide, access)));
-    // A tab that does not sync would ask for Yjs only at its first write, when the network may be gone.
-    if (access === 'read') void this.loadRule();
   }
 
   /** False when there are more pages to read first. */

@@ -23,7 +23,7 @@ import { scheduleHistoryJob } from '../conflicts/history-jobs.ts';
 import { isMergeBudgetError } from '../conflicts/merge-queue.ts';
 import type { Database } from '../database.ts';
 import type { EditOutcome, ReplicatedRevision, ValidationFunctions } from '../model.ts';
-import { asBuffer, type DocumentHead } from '../storage/records.ts';
+import type { DocumentHead } from '../storage/records.ts';
 import { readRevisionBodyInBatch } from '../writing/edited-revision.ts';
 import { isDesignDocId, type WriteBatch } from '../writing/write-batch.ts';
 import { isEndOfSide } from './ends-of-sides.ts';
@@ -129,7 +129,7 @@ export class ReplicatedWriteReviewer {
       }));
     const unchecked = withCheckedFieldVersions(arrival, undefined);
     if (!isKnown) return isSuperseded && !head.deleted ? { ...unchecked, passed: functions } : unchecked;
-    return isSuperseded || !this.#mergesFields || arrival.author!.isAdmin ? unchecked : unmergedParentError();
+    return isSuperseded || !this.#database.mergesFields || arrival.author!.isAdmin ? unchecked : unmergedParentError();
   }
 
   /** All contents are read before the first wait, while they agree with `head`. */
@@ -162,7 +162,7 @@ export class ReplicatedWriteReviewer {
       parent,
       functions,
       validator: this.#database.admission.validator,
-      mergesFields: this.#mergesFields,
+      mergesFields: this.#database.mergesFields,
       review: (detourResults) =>
         scheduleHistoryJob(
           this.#database,
@@ -187,14 +187,8 @@ export class ReplicatedWriteReviewer {
       },
     );
     // In a database without a rule, a device merges by one of its own.
-    const hasText = !this.#mergesFields && leaves.some(({ body }) => asBuffer(body).includes('"yjs":'));
-    const rule = hasText || this.#database.resolver() === 'text' ? ('text' as const) : ('merge' as const);
+    const rule = this.#database.resolver() === 'text' ? ('text' as const) : ('merge' as const);
     return { leaves, rule, needed: [] };
-  }
-
-  get #mergesFields(): boolean {
-    const rule = this.#database.resolver();
-    return rule === 'merge' || rule === 'text';
   }
 }
 

@@ -15,6 +15,7 @@ import type {
   ConflictResolverName,
   ResolvableLeaf,
 } from '../../../core/document/merge/conflict-resolution.ts';
+import { resolverOfDocument } from '../../../core/document/merge/document-resolver.ts';
 import { mergeByLastWriteWins, resolveByLastWriteWins } from '../../../core/document/merge/last-write-wins.ts';
 import type { DocumentHistoryReader } from '../../../core/document/merge/traced-field-versions.ts';
 import { TercetError } from '../../../core/errors/errors.ts';
@@ -187,6 +188,7 @@ export class BackgroundConflictResolver extends BackgroundTask {
     const head = this.#database.preview((batch) => batch.head(id));
     if (head === undefined || isGivenUp(pass, head) || this.#policySelector.lacksFieldRulesOf(head)) return;
     try {
+      if (pass.policy.isOnlyForSharedTexts && !this.#holdsSharedText(head)) return;
       const left = pass.policy.joinsAllSides
         ? await this.#readInSlices(head, pass.policy.rule)
         : await this.#write(id, pass, (batch, now) => this.#tryInBatch(batch, now, pass.policy));
@@ -196,6 +198,11 @@ export class BackgroundConflictResolver extends BackgroundTask {
       pass.givenUp.set(id, liveLeafRevisionsOf(head.graph));
       this.#report(`merging the sides of the document ${JSON.stringify(id)}`, error);
     }
+  }
+
+  #holdsSharedText(head: DocumentHead): boolean {
+    const [sides = []] = this.#database.preview((batch) => readLeafSetsToTryMerging(batch, head, 'merge'));
+    return resolverOfDocument('keep', sides) === 'text';
   }
 
   /** All sides together may be too much to read at once. */
@@ -222,7 +229,7 @@ export class BackgroundConflictResolver extends BackgroundTask {
         ? resolveByLastWriteWins(leaves, settings.digest)
         : mergeIfTiny(documentHistoryInWriteBatch(batch, head, settings.digest), { leaves, rule, needed: [] });
     const hasChanged = result !== undefined && storeConflictResolution(batch, head.id, result, settings);
-    if (rule === 'text') this.#oweRest(begunMs);
+    if (resolverOfDocument(rule, leaves) === 'text') this.#oweRest(begunMs);
     return hasChanged ? undefined : { head, choices: result === undefined ? choices : choices.slice(1) };
   }
 
@@ -261,7 +268,7 @@ export class BackgroundConflictResolver extends BackgroundTask {
     };
     const options = { signal: this.signal, onBegin };
     const result = await scheduleHistoryJob(this.#database, head, 'mergeConflictSides', request, options);
-    if (request.rule === 'text') this.#oweRest(begunMs);
+    if (resolverOfDocument(request.rule, request.leaves) === 'text') this.#oweRest(begunMs);
     return result;
   }
 

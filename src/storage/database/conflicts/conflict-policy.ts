@@ -28,6 +28,8 @@ export interface ConflictResolutionPolicy {
   readonly joinsAllSides: boolean;
   /** Whether old merged branches are forgotten; see document/graph/old-branches.ts. */
   readonly forgetsBranches: boolean;
+  /** The database has no resolver, so the conflicts of documents without a shared text stay. */
+  readonly isOnlyForSharedTexts?: boolean;
   /** The setting `fields`. Other rules make another policy, so that the stored conflicts are tried again. */
   readonly fieldRules?: FieldRules;
   /** The validation functions that each merge has to pass. Other functions make another policy, too. */
@@ -56,6 +58,7 @@ export class ConflictPolicyChooser {
   readonly #database: Database;
   readonly #isSingleLeader: boolean;
   readonly #policies: readonly ConflictResolutionPolicy[];
+  readonly #forSharedTexts: ConflictResolutionPolicy;
   #withFieldRules: ConflictResolutionPolicy | undefined;
   /** A merge that was refused before the node knew its users is tried again, too. */
   #validated: { readonly madeOf: readonly unknown[]; readonly policy: ConflictResolutionPolicy } | undefined;
@@ -66,6 +69,8 @@ export class ConflictPolicyChooser {
     this.#isSingleLeader = context.isLogged === true && context.isOfRegion !== true;
     const ofLeaders = this.#isSingleLeader ? policies['single-leader'] : policies['multi-leader'];
     this.#policies = context.leaderless ? policies.leaderless : ofLeaders;
+    const merge = this.#policies.find(({ rule }) => rule === 'merge')!;
+    this.#forSharedTexts = { ...merge, inWrite: 'none', forgetsBranches: false, isOnlyForSharedTexts: true };
   }
 
   /** The policy that the settings name, also while it is not in force. */
@@ -79,6 +84,14 @@ export class ConflictPolicyChooser {
       this.#withFieldRules = row && { ...row, fieldRules };
     }
     return this.#withFieldRules;
+  }
+
+  /**
+   * The chosen policy, or else that for shared texts. A device's edit of a shared text brings field versions, so a database
+   * without any is spared the search of its conflicts.
+   */
+  get wanted(): ConflictResolutionPolicy | undefined {
+    return this.chosen ?? (this.#database.keepsFieldVersions ? this.#forSharedTexts : undefined);
   }
 
   /**
@@ -116,7 +129,7 @@ export class ConflictPolicyChooser {
    * @param areFunctionsKnown false while a design document is on its way to the disk
    */
   inForce(areFunctionsKnown = true): ConflictResolutionPolicy | undefined {
-    const { chosen } = this;
+    const chosen = this.wanted;
     if (chosen === undefined || chosen.rule === 'last-write-wins') return chosen;
     const { isBootstrapping, name } = this.#context;
     if (!areFunctionsKnown || isBootstrapping?.(name)) return undefined;

@@ -7,6 +7,7 @@ import { generationOf, type RevisionId, revisionGenerationMax } from '../../../c
 import type { RevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
 import { parseHlcStampAuthor } from '../../../core/document/hlc-stamp.ts';
 import type { ConflictResolverName, ResolvableLeaf } from '../../../core/document/merge/conflict-resolution.ts';
+import { resolverOfDocument } from '../../../core/document/merge/document-resolver.ts';
 import { leafSubsetsToTryMerging } from '../../../core/document/text/text-ancestry.ts';
 import { assert } from '../../../core/errors/errors.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
@@ -86,7 +87,8 @@ export function readLeafSetsToTryMerging(
     .map((leaf) => readLeafForConflictResolution(batch, head, leaf))
     .filter((leaf) => rule !== 'last-write-wins' || deletesDocument(leaf));
   if (live.length === 0 || live.length + deletions.length < 2 || live.some(isOfLastGeneration)) return [];
-  return (rule === 'text' ? leafSubsetsToTryMerging(live) : [live]).map((choice) => [...choice, ...deletions]);
+  const choices = resolverOfDocument(rule, live) === 'text' ? leafSubsetsToTryMerging(live) : [live];
+  return choices.map((choice) => [...choice, ...deletions]);
 }
 
 export function readLeafForConflictResolution(

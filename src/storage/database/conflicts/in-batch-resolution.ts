@@ -7,6 +7,7 @@ import type { DigestFunction, RevisionId } from '../../../core/document/graph/re
 import { isInConflict } from '../../../core/document/graph/revision-graph.ts';
 import { exceedsJsonDepth } from '../../../core/document/json/nesting.ts';
 import type { ConflictResolution, ResolvableLeaf } from '../../../core/document/merge/conflict-resolution.ts';
+import { resolverOfDocument } from '../../../core/document/merge/document-resolver.ts';
 import { mergeByLastWriteWins } from '../../../core/document/merge/last-write-wins.ts';
 import { planLeafMerge } from '../../../core/document/merge/merge-leaves.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
@@ -102,6 +103,8 @@ function resolveInBatch(
     leaves.push(readLeafForConflictResolution(batch, head, side));
   }
   if (rule !== 'merge') return mergeByLastWriteWins(leaves, digest);
+  // Texts take too long for a write.
+  if (resolverOfDocument(rule, leaves) === 'text') return undefined;
   const costLeft = finishingCostMax - batch.cost;
   const stored = documentHistoryInWriteBatch(batch, head, digest);
   let cost = costOfMerge(leaves, costLeft);

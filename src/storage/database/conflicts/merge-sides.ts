@@ -7,6 +7,7 @@
 import { decodeRevisionGraph, encodeRevisionGraph } from '../../../core/document/graph/graph-codec.ts';
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import type { ConflictResolution, ResolvableLeaf } from '../../../core/document/merge/conflict-resolution.ts';
+import { resolverOfDocument } from '../../../core/document/merge/document-resolver.ts';
 import type { FieldRules } from '../../../core/document/merge/field-rules.ts';
 import type { RevisionBodyAndAttachments } from '../../../core/document/merge/field-versions.ts';
 import { type LeafMergeInput, planLeafMerge } from '../../../core/document/merge/merge-leaves.ts';
@@ -14,7 +15,7 @@ import {
   type DocumentHistoryReader,
   pathToAncestorWithFieldVersions,
 } from '../../../core/document/merge/traced-field-versions.ts';
-import { mergeRuleOfResolver } from '../../../core/document/text/text-merge-rule.ts';
+import { mergeRuleOfResolver, textMergeFunctions } from '../../../core/document/text/text-merge-rule.ts';
 import { sha256Digest128 } from '../../../core/runtime/digest.ts';
 
 /** The sides and their ancestors are in memory together. */
@@ -26,6 +27,7 @@ const versionReadsMax = 4_000;
 const versionCharactersPerByte = 8;
 
 export interface ConflictMergeRequest {
+  /** That of the database. The input of the merge has that of the document. */
   readonly rule: 'merge' | 'text';
   readonly leaves: readonly ResolvableLeaf[];
   /** The ancestors whose contents the merge has asked for. */
@@ -34,6 +36,8 @@ export interface ConflictMergeRequest {
 }
 
 export interface ConflictMergeInput extends Omit<ConflictMergeRequest, 'needed'> {
+  /** See `TextMergeRule`. */
+  readonly isOfDocument?: boolean;
   /** Bytes pass to a thread much faster than the objects of a long history. */
   readonly graph: Uint8Array;
   /** Undefined for an ancestor that is not stored. */
@@ -59,6 +63,7 @@ export function buildConflictMergeInput(
 ): ConflictMergeInput | undefined {
   const { graph, rules, timeOf } = history;
   const { leaves } = request;
+  const rule = resolverOfDocument(request.rule, leaves);
   const ancestors = new Map<RevisionId, RevisionBodyAndAttachments | undefined>();
   const fieldVersions = new Map<RevisionId, string>();
   const read = new Set<RevisionId>();
@@ -81,11 +86,23 @@ export function buildConflictMergeInput(
     ancestors.set(revision, content && { attachments: content.attachments, body: content.body });
   }
   // Leaves with field versions need no search for their ancestors.
-  const isSearched = request.rule === 'text' || leaves.some(({ revision }) => !fieldVersions.has(revision));
+  const isSearched = rule === 'text' || leaves.some(({ revision }) => !fieldVersions.has(revision));
   const steps = graph.nodes.length * (isSearched ? leaves.length : 1);
   const timed = rules === undefined ? [] : [...leaves.map(({ revision }) => revision), ...needed];
   const times = new Map(timed.map((revision) => [revision, timeOf?.(revision)]));
-  return { ...request, ancestors, fieldVersions, rules, times, bytes, steps, graph: encodeRevisionGraph(graph) };
+  const isOfDocument = rule !== request.rule;
+  return {
+    ...request,
+    rule,
+    isOfDocument,
+    ancestors,
+    fieldVersions,
+    rules,
+    times,
+    bytes,
+    steps,
+    graph: encodeRevisionGraph(graph),
+  };
 }
 
 export function revisionContentBytes({ attachments, body }: RevisionBodyAndAttachments): number {
@@ -100,7 +117,7 @@ export function mergeConflictSides(input: ConflictMergeInput): ConflictResolutio
 
 /** The result of `work` counts only if it has found every ancestor that it asked for. */
 export function withUnpackedHistory<Result>(
-  { ancestors, fieldVersions, graph, leaves, rule, rules, times }: ConflictMergeInput,
+  { ancestors, fieldVersions, graph, isOfDocument, leaves, rule, rules, times }: ConflictMergeInput,
   work: (context: LeafMergeInput) => Result,
 ): Result | MergeNeedsAncestorsResult {
   const contents = new Map([...ancestors, ...leaves.map((leaf) => [leaf.revision, leaf] as const)]);
@@ -116,6 +133,10 @@ export function withUnpackedHistory<Result>(
       return contents.get(revision);
     },
   };
-  const result = work({ leaves, rule: mergeRuleOfResolver(rule), history });
+  const result = work({
+    leaves,
+    rule: isOfDocument ? { ...textMergeFunctions, isOfDocument } : mergeRuleOfResolver(rule),
+    history,
+  });
   return missing.size > 0 ? { kind: 'needs', revisions: [...missing] } : result;
 }

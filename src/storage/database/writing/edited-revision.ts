@@ -133,8 +133,9 @@ function bodyWithTextState(
   settings: RevisionCreationSettings,
 ): Uint8Array | TercetError {
   const { mergesText = false } = settings;
+  const isMerged = batch.fieldRules !== undefined || (batch.leaderless ?? settings).resolver === 'merge';
   // An edit with a key makes the same revision on every node.
-  const writer = mergesText ? `${base} ${keyOfEdit(batch, edit, settings) ?? batch.node}` : undefined;
+  const writer = isMerged ? `${base} ${keyOfEdit(batch, edit, settings) ?? batch.node}` : undefined;
   const text = { edited: edit.body, before: before?.body, always: mergesText, writer };
   if (!editMayNeedCrdtState(text)) return edit.body;
   return (
