@@ -49,6 +49,8 @@ const rangeLength = 1_000;
 const repeatsMax = 21;
 const repeatsMin = 3;
 const repeatingMsMax = 1_500;
+/** A slow machine builds an index at this speed. */
+const indexedCardsPerMs = 25;
 
 const byOrder = (a: Card, b: Card) => (a.order < b.order ? -1 : 1);
 
@@ -162,10 +164,16 @@ export async function measure([system, url, database, count]: Place): Promise<
   return {
     open: [openMs],
     first: [await column(boardColumns.length - 1)],
-    equality: await repeated(column),
+    equality: await repeatedWithIndex(count, column),
     ids: await repeated(checked((each, repeat) => each.byIds(scatteredIds(repeat)))),
-    range: await repeated(checked((each, repeat) => each.dueFrom(Math.floor((repeat * count) / repeatsMax)))),
-    scan: await repeated(checked((each, repeat) => each.search(`topic${repeat} `))),
+    range: await repeatedWithIndex(
+      count,
+      checked((each, repeat) => each.dueFrom(Math.floor((repeat * count) / repeatsMax))),
+    ),
+    scan: await repeatedWithIndex(
+      count,
+      checked((each, repeat) => each.search(`topic${repeat} `)),
+    ),
     edit: await editsUnderLiveQueries(board),
   };
 }
@@ -211,6 +219,13 @@ async function timed<Result>(work: () => Promise<Result>): Promise<[ms: number, 
   const beganMs = performance.now();
   const result = await work();
   return [performance.now() - beganMs, result];
+}
+
+/** The device builds an index in the background, after the first query of its shape. */
+async function repeatedWithIndex(count: number, measureOne: (repeat: number) => Promise<number>): Promise<number[]> {
+  await measureOne(0);
+  await new Promise((resolve) => setTimeout(resolve, count / indexedCardsPerMs));
+  return repeated(measureOne);
 }
 
 async function repeated(measureOne: (repeat: number) => Promise<number>): Promise<number[]> {

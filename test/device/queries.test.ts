@@ -183,6 +183,21 @@ it('find, live and all give what a scan gives, through writes, conflicts, other 
   await fc.assert(property, { numRuns: sizeOfRun(20, 300), endOnFailure: true });
 });
 
+it('a first query, which has no index and no parsed documents, gives what a scan gives', async () => {
+  // The collation ignores the control character.
+  const word = fc.constantFrom('a', 'a', 'A', 'a b', 'a\u0001', '', '"a":"a"', 1, ['a'], { a: 'a' });
+  const bodies = fc.array(fc.oneof(body, fc.dictionary(fc.constantFrom('a', 'b'), word)), { minLength: 10 });
+  const byWords = fc.record({ selector: fc.dictionary(fc.constantFrom('a', 'b'), word) }) as typeof query;
+  const property = fc.asyncProperty(bodies, fc.oneof(query, byWords), async (documents, asked) => {
+    const { cards, device } = tab();
+    const written = await cards.bulk(documents);
+    const all = await Promise.all(written.map(({ id }) => cards.get(id)));
+    expect(await collect(cards.find(asked))).toEqual(scan(all as Row[], asked).documents);
+    await device.close();
+  });
+  await fc.assert(property, { numRuns: sizeOfRun(300, 5_000) });
+});
+
 describe('among 3,000 cards', () => {
   const card = (n: number) => ({ _id: `card${1_000 + n}`, type: 'card', col: n % 3, order: (n * 7) % 3_000, votes: 0 });
   const column = { selector: { type: 'card', col: 1 }, sort: ['order'], limit: 5 };
@@ -204,11 +219,14 @@ describe('among 3,000 cards', () => {
       await run();
       return Math.max(work.parsed, work.compared);
     }
-    return { cards, work, workOf };
+    /** The work of a query falls when its index is built. */
+    const untilIndexed = (run: () => Promise<unknown>, workMax = 20) =>
+      expect.poll(() => workOf(run)).toBeLessThan(workMax);
+    return { cards, untilIndexed, work, workOf };
   }
 
   it('a query by id, equality or range looks at about as many documents as it gives', async () => {
-    const { cards, workOf } = await board();
+    const { cards, untilIndexed, workOf } = await board();
     const probed = (asked: Query<Body>) =>
       cards.find({ ...asked, selector: { 'probe.n': { $exists: true }, ...asked.selector } }).page();
     expect(await workOf(() => probed({ selector: { _id: { $in: ['card1001', 'card1002'] } } }))).toBe(4);
@@ -223,7 +241,7 @@ describe('among 3,000 cards', () => {
       { selector: { col: 2 }, limit: 5 },
       { selector: { order: { $gte: 10 } }, limit: 5 },
     ] as const) {
-      await probed(asked);
+      await untilIndexed(() => probed(asked));
       await cards.update('card1001', (now) => ({ ...now, votes: Number(now?.votes) + 1 }));
       expect(await workOf(() => probed(asked)), JSON.stringify(asked)).toBeLessThan(20);
     }
@@ -263,31 +281,46 @@ describe('among 3,000 cards', () => {
   }
 
   it('createIndex does the work ahead, and its index outlasts those that queries make', async () => {
-    const { cards, workOf } = await board();
+    const { cards, untilIndexed, workOf } = await board();
     await cards.createIndex(['col', 'type', 'order']);
     expect(await workOf(() => cards.find(column).page())).toBe(5);
     const made = { selector: { 'probe.n': 0 } };
     await cards.createIndex(['probe.n', 'type']);
-    await cards.find(made).page();
-    expect(await workOf(() => cards.find(made).page())).toBeLessThan(50);
+    await untilIndexed(() => cards.find(made).page(), 50);
     await askInShapes(cards, 120);
     expect(await workOf(() => cards.find({ ...made, sort: ['type'] }).page())).toBeLessThan(50);
     expect(await workOf(() => cards.find(made).page())).toBeGreaterThanOrEqual(3_000);
   });
 
   it('with more kinds of queries than indexes, the others scan until an index falls out of use', async () => {
-    const { cards, workOf } = await board();
+    const { cards, untilIndexed, workOf } = await board();
     const probed = { selector: { 'probe.n': { $exists: true }, col: 1 }, sort: ['order'], limit: 5 };
     const ask = () => cards.find(probed).page();
     const expected = await ask();
+    await untilIndexed(ask);
     await askInShapes(cards, 20);
     expect(await workOf(ask)).toBeLessThan(20);
     const late = () => cards.find({ ...probed, selector: { ...probed.selector, type: 'card' } }).page();
     expect((await late()).next).toEqual(expected.next);
     expect(await workOf(late)).toBe(3_000);
     for (const _ of upTo(100)) await ask();
-    await late();
-    expect(await workOf(late)).toBeLessThan(20);
+    await untilIndexed(late);
+  });
+
+  it('a query scans while its index is not built, and the build holds no process', async () => {
+    const { cards, workOf } = await board();
+    const ask = () => cards.find({ ...column, selector: { 'probe.n': { $exists: true }, col: 1 } }).page();
+    vi.useFakeTimers({ toFake: ['setTimeout'] });
+    onTestFinished(() => void vi.useRealTimers());
+    // A spy would put the fake timer back after the test.
+    const [fake, timers] = [setTimeout, vi.fn(setTimeout)];
+    Object.assign(globalThis, { setTimeout: timers });
+    const first = await ask().finally(() => Object.assign(globalThis, { setTimeout: fake }));
+    expect(timers.mock.results.map(({ value }) => value.hasRef())).toEqual([false]);
+    expect(await workOf(ask)).toBe(3_000);
+    await vi.advanceTimersByTimeAsync(1_000);
+    expect(await workOf(ask)).toBeLessThan(20);
+    expect((await ask()).next).toBe(first.next);
   });
 
   it('a long query needs no timer, which a hidden tab delays and a test may fake', async () => {

@@ -33,6 +33,8 @@ export interface CompiledDeviceQuery {
   readonly plan: DeviceQueryPlan;
   /** For a seek in an index, which has the fields of the order up to the id. False for the document of the bookmark itself. */
   isOnEarlierPage(document: JsonObject): boolean;
+  /** False only for the canonical JSON of a body that cannot match. It saves a first scan most of its parsing. */
+  mayMatchText(body: string): boolean;
   /** As in an index, the result has no document that lacks a field of the order. */
   matches(document: JsonObject): boolean;
 }
@@ -61,6 +63,7 @@ export function compileDeviceQuery<Body>({ after, selector, sort }: Query<Body>,
     // A replica has few documents outside its views, so their selectors only filter.
     plan: planDeviceQuery(normal ?? {}, order),
     isOnEarlierPage: (document) => Boolean(bookmark && compareWithDeviceSortKey(upToId, document, bookmark) < 0),
+    mayMatchText: textFilterOf(normal ?? {}),
     matches: (document) =>
       mayMatch(document) &&
       isSelected(document) &&
@@ -83,6 +86,22 @@ function patternFilterOf(normal: JsonObject): (document: JsonObject) => boolean 
     };
   }
   return () => true;
+}
+
+/**
+ * For a field that must equal a plain word. A body fails if each field of that name, at any depth, has another text of plain ASCII.
+ * Other texts may equal the word in the collation, so they pass.
+ */
+function textFilterOf(normal: JsonObject): (body: string) => boolean {
+  const patterns = selectorConjuncts(normal)
+    .map(selectorRootConditionOf)
+    .flatMap((condition) => {
+      if (condition.kind !== 'field' || condition.operator !== '$eq') return [];
+      const { argument, field } = condition;
+      const isPlain = /^[a-z]\w*$/i.test(field) && typeof argument === 'string' && /^[\w -]{0,200}$/.test(argument);
+      return isPlain ? new RegExp(`"${field}":(?:"${argument}"|(?!"[\\w -]*"))`) : [];
+    });
+  return (body) => patterns.every((pattern) => pattern.test(body));
 }
 
 /** Undefined if there is none: an operator tests the whole document, or a name ends with a backslash, which would escape a dot. */

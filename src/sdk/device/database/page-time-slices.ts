@@ -21,6 +21,18 @@ export async function runInPageTimeSlices<Result>(work: InterruptibleWork<Result
   }
 }
 
+/**
+ * Runs work for which no call waits. Its timers let the page go first, and do not keep a finished script of Node alive.
+ * @param isWanted is asked before each slice. When it says no, the work stays where it is.
+ */
+export async function runInBackgroundSlices(work: InterruptibleWork<unknown>, isWanted: () => boolean): Promise<void> {
+  for (;;) {
+    await new Promise((resolve) => Object(setTimeout(resolve)).unref?.());
+    if (!isWanted()) return;
+    for (const endMs = performance.now() + sliceMs; performance.now() < endMs; ) if (work.next().done) return;
+  }
+}
+
 export function mapInPageTimeSlices<Item, Result>(
   items: readonly Item[],
   map: (item: Item) => Result,

@@ -2,13 +2,14 @@
  * Finds the rows of a query on a device, for queries.ts: at first in an index, and after a change from the changed ids alone.
  *
  * Rows lie all over the memory, so reading them in the order of an index is several times slower than a scan. A search that would
- * read much of an index for few matches, as for a rare word, leaves it for a scan.
+ * read much of an index for few matches, as for a rare word, leaves it for a scan. So does a search whose index is not built yet.
  *
  * A search keeps its result, which ends at the limit. A changed row leaves it, and enters it if it matches and does not lie behind
  * the last row. The rows behind that one are unknown, so a full result that loses rows is read from the index again.
  */
 
 import { valueAtFieldPath } from '../../../core/document/json/field-paths.ts';
+import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import type { ListOptions, Query } from '../../client/types/client-types.ts';
 import type { DeviceReplicaPageIndex } from '../core/pages.ts';
 import {
@@ -21,7 +22,12 @@ import { type InterruptibleWork, partitionPoint, rowsPerStep, updateSortedRows }
 import { type CompiledDeviceQuery, compileDeviceQuery } from './compiled-query.ts';
 import type { OpenedDeviceDatabase } from './open-device-database.ts';
 import { mapInPageTimeSlices, runInPageTimeSlices } from './page-time-slices.ts';
-import { type DeviceQueryRow, type DeviceQueryTable, deviceQueryTableOf } from './query-table.ts';
+import {
+  type DeviceQueryIndex,
+  type DeviceQueryRow,
+  type DeviceQueryTable,
+  deviceQueryTableOf,
+} from './query-table.ts';
 
 type Rows = readonly DeviceQueryRow[];
 
@@ -56,6 +62,7 @@ export class DeviceQuerySearch<Body> {
   readonly #query: CompiledDeviceQuery;
   /** At least the limit. The caller cuts the result as `slice` does, which also gives a meaning to odd limits. */
   readonly #count: number;
+  readonly #readsOnlyIds: boolean;
   #table: DeviceQueryTable | undefined;
   #rows: Rows = [];
   /** The result by id. Only a live query needs it. */
@@ -65,6 +72,7 @@ export class DeviceQuerySearch<Body> {
   constructor(database: OpenedDeviceDatabase<Body>, query: Query<Body>, ofView?: object) {
     this.#database = database;
     this.#query = compileDeviceQuery(query, ofView);
+    this.#readsOnlyIds = this.#query.names.every((name) => name === '_id');
     this.#count = query.limit! >= 0 ? Math.max(1, Math.ceil(query.limit!)) : Number.POSITIVE_INFINITY;
   }
 
@@ -86,27 +94,43 @@ export class DeviceQuerySearch<Body> {
   readonly #compare = (a: DeviceQueryRow, b: DeviceQueryRow) =>
     compareByDeviceSortFields(this.#query.order, a.fields, b.fields);
 
+  /** Parses the document only where that is needed. */
+  #matches(table: DeviceQueryTable, row: DeviceQueryRow): boolean {
+    const { matches, mayMatchText } = this.#query;
+    if (this.#readsOnlyIds) return matches(row.fields as JsonObject);
+    const body = table.unparsedBodyOf(row);
+    return (body === undefined || mayMatchText(body)) && matches(table.fieldsOf(row));
+  }
+
   async #read(table: DeviceQueryTable, size: number): Promise<Rows> {
     const { names, plan } = this.#query;
     table.addNames(names);
     const readAll = async (rows: Rows) =>
       (await runInPageTimeSlices(this.#collect(table, rows, [{ from: 0, to: rows.length, direction: 0 }])))!;
     if (plan.kind === 'ids') return readAll(plan.ids.flatMap((id) => table.row(id) ?? []));
-    let located = await this.#locate(table, plan.narrow);
+    const unbuilt: DeviceQueryIndex[] = [];
+    let located = await this.#locate(table, plan.narrow, unbuilt);
     const unordered = located ? lengthOf(located[1].filter(({ direction }) => direction === 0)) : 0;
     // In the order of the query, about one of `size / unordered` rows matches.
     if (plan.ordered && unordered > 2 * fewRows && (this.#count * size) / unordered < unordered)
-      located = (await this.#locate(table, plan.ordered)) ?? located;
+      located = (await this.#locate(table, plan.ordered, unbuilt)) ?? located;
     const found = located && (await runInPageTimeSlices(this.#collect(table, ...located, size / scanSpeedup)));
-    return found ?? readAll(await table.index([], []).rows());
+    const rows = found ?? (await readAll(await table.index([], []).rows()));
+    for (const index of unbuilt) table.buildInBackground(index);
+    return rows;
   }
 
-  /** Undefined if the table has no capacity for the index. */
-  async #locate(table: DeviceQueryTable, read: DeviceIndexRead): Promise<readonly [Rows, readonly Span[]] | undefined> {
+  /** Undefined if the table has no capacity for the index, or has not built it. Such an index is added to `unbuilt`. */
+  async #locate(
+    table: DeviceQueryTable,
+    read: DeviceIndexRead,
+    unbuilt: DeviceQueryIndex[],
+  ): Promise<readonly [Rows, readonly Span[]] | undefined> {
     const { equal, isReversed, others, rangesOf } = read;
     const { isOnEarlierPage } = this.#query;
     const index = table.indexForQuery(equal, others);
-    if (!index) return undefined;
+    if (index && !index.isBuilt) unbuilt.push(index);
+    if (!index?.isBuilt) return undefined;
     const rows = await index.rows();
     const spanOf = ({ high, isOrdered, low }: DeviceIndexRange): Span => {
       const from = partitionPoint(rows, ({ fields }) => compareWithDeviceSortKey(index.fields, fields, low) < 0);
@@ -127,7 +151,6 @@ export class DeviceQuerySearch<Body> {
     spans: readonly Span[],
     rowsMax = Number.POSITIVE_INFINITY,
   ): InterruptibleWork<Rows | undefined> {
-    const { matches } = this.#query;
     const count = this.#count;
     const total = lengthOf(spans);
     let best: Rows = [];
@@ -142,7 +165,7 @@ export class DeviceQuerySearch<Body> {
         if (read % fewRows === 0 && matched * scanSpeedup < read)
           if (Math.min(total, (count * read) / matched) - read > rowsMax) return undefined;
         const row = rows[direction < 0 ? from + to - 1 - at : at]!;
-        if (!matches(table.fieldsOf(row))) continue;
+        if (!this.#matches(table, row)) continue;
         matched += 1;
         if (last && this.#compare(row, last) > 0) {
           if (direction !== 0) break;
@@ -169,7 +192,7 @@ export class DeviceQuerySearch<Body> {
       const [former, row] = [members.get(id), table.row(id)];
       if (former === row) continue;
       if (former && members.delete(id)) removed.add(former);
-      if (row && this.#query.matches(table.fieldsOf(row)) && (!last || this.#compare(row, last) <= 0)) added.push(row);
+      if (row && this.#matches(table, row) && (!last || this.#compare(row, last) <= 0)) added.push(row);
     }
     if (added.length + removed.size === 0) return this.#rows;
     if (last && added.length < removed.size) return undefined;

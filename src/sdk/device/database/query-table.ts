@@ -2,6 +2,7 @@
  * The memory in which a device's queries search (query-search.ts): a row for each document that a query has looked at, and the
  * indexes, which are sorted arrays of rows. Nothing of it is stored.
  *
+ * A query scans until its index is built, which happens in the background.
  * An index takes in the changes when a query asks for it, so a write or a pull only notes ids. Invariants:
  * 1. The program never gets the fields of a row. It gets documents that are parsed for it.
  * 2. A row stands for one revision. It may gain fields, but none changes.
@@ -21,7 +22,7 @@ import {
 import { type InterruptibleWork, rowsPerStep, updateSortedRows } from '../core/sorted-rows.ts';
 import { rethrowAsRequestError } from './input-checks.ts';
 import type { OpenedDeviceDatabase } from './open-device-database.ts';
-import { runInPageTimeSlices } from './page-time-slices.ts';
+import { runInBackgroundSlices, runInPageTimeSlices } from './page-time-slices.ts';
 
 export interface DeviceQueryRow {
   readonly id: string;
@@ -118,6 +119,11 @@ export class DeviceQueryTable {
     return row;
   }
 
+  /** The stored text, if `fieldsOf` would have to parse it, and no `upgrade` changes it. */
+  unparsedBodyOf({ entry, namesKnown }: DeviceQueryRow): string | undefined {
+    return namesKnown === this.#names.size || this.upgrade ? undefined : entry.versions[0]!.body;
+  }
+
   fieldsOf(row: DeviceQueryRow): JsonObject {
     const { fields } = row;
     const names = this.#names;
@@ -147,6 +153,17 @@ export class DeviceQueryTable {
   indexForQuery(equal: readonly DeviceSortField[], others: readonly DeviceSortField[]): DeviceQueryIndex | undefined {
     this.#queries += 1;
     return this.#find(equal, others) || this.#freeCapacity() ? this.index(equal, others) : undefined;
+  }
+
+  /** A query calls this when it has its result, so that it does not share the thread with the build. */
+  buildInBackground(index: DeviceQueryIndex): void {
+    const database = this.#database;
+    const isWanted = () =>
+      !database.isClosed && this.#indexes.has(index) && tables.get(database.link.replica.pages) === this;
+    index.buildInBackground(isWanted).catch((error) => {
+      this.#indexes.delete(index);
+      database.link.replica.options.onFault(error);
+    });
   }
 
   #freeCapacity(): boolean {
@@ -192,22 +209,25 @@ export class DeviceQueryTable {
 }
 
 /** An index that the table has dropped still serves the queries that wait for it: it knows of all changes from before they began. */
-class DeviceQueryIndex {
+export class DeviceQueryIndex {
   readonly fields: readonly DeviceSortField[];
   /** The table's count of queries when one last asked for this index. */
   lastQuery = 0;
+  isBuilt = false;
   readonly #table: DeviceQueryTable;
   readonly #drop: () => void;
   /** The ids that have changed, each with the row that the index may have for it. */
   readonly #backlog = new Map<string, DeviceQueryRow | undefined>();
-  #rows: Promise<readonly DeviceQueryRow[]>;
+  /** The background runs it, until a caller of `rows` needs the result and takes over. */
+  readonly #build: InterruptibleWork<readonly DeviceQueryRow[]>;
+  #hasBegun = false;
+  #rows: Promise<readonly DeviceQueryRow[]> | undefined;
 
   constructor(table: DeviceQueryTable, fields: readonly DeviceSortField[], ids: Iterable<string>, drop: () => void) {
     this.fields = fields;
     this.#table = table;
     this.#drop = drop;
-    // The queries that a page begins together name their fields first, so that each document is parsed once.
-    this.#rows = Promise.resolve().then(() => runInPageTimeSlices(this.#update([], ids)));
+    this.#build = this.#buildFrom(ids);
   }
 
   get backlogSize(): number {
@@ -218,11 +238,26 @@ class DeviceQueryIndex {
     if (!this.#backlog.has(id)) this.#backlog.set(id, former);
   }
 
+  async buildInBackground(isWanted: () => boolean): Promise<void> {
+    if (this.#hasBegun) return;
+    this.#hasBegun = true;
+    await runInBackgroundSlices(this.#build, () => !this.#rows && isWanted());
+  }
+
   /** In order, with all changes up to this call. An `upgrade` that throws fails the callers that wait, and the next one begins anew. */
   rows(): Promise<readonly DeviceQueryRow[]> {
+    // The queries that a page begins together name their fields first, so that each document is parsed once.
+    this.#rows ??= Promise.resolve().then(() => runInPageTimeSlices(this.#build));
     this.#rows = this.#rows.then((rows) => runInPageTimeSlices(this.#update(rows, [])));
     this.#rows.catch(this.#drop);
     return this.#rows;
+  }
+
+  *#buildFrom(ids: Iterable<string>): InterruptibleWork<readonly DeviceQueryRow[]> {
+    const rows = yield* this.#update([], ids);
+    this.#rows ??= Promise.resolve(rows);
+    this.isBuilt = true;
+    return rows;
   }
 
   *#update(rows: readonly DeviceQueryRow[], ids: Iterable<string>): InterruptibleWork<readonly DeviceQueryRow[]> {
