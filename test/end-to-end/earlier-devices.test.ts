@@ -106,10 +106,8 @@ describe.each([{}, { resolver: 'merge' }, { fields: { '*': 'latest' } }] as cons
         if (path === undefined)
           return context.skip('git has no history back to that release here: "git fetch --unshallow" brings it');
         const open: typeof openDevice = (await import(pathToFileURL(path).href)).openDevice;
-        // Without a resolver, two such devices do not merge the document before a new one has written its text.
-        const second = Object.keys(settings).length > 0 ? { open } : {};
         await runTextStory(world, settings, new SeededRandom(seed), (name) =>
-          Promise.all([world.person(name), world.person(name, second), world.person(name, { open })]),
+          Promise.all([world.person(name), world.person(name, { open }), world.person(name, { open })]),
         );
       },
     );
