@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { pageBundle } from '../client/page-bundle.ts';
-import { newcomer } from '../device/people-world.ts';
+import { gate, newcomer } from '../device/people-world.ts';
 import { root } from '../end-to-end/build.ts';
 import { sizeOfRun } from '../runner/cases.ts';
 import { ReactWorld, shown } from './react-world.ts';
@@ -96,6 +96,26 @@ it.each(['db()', 'remote'])('keeps rows, and follows a document and its attachme
   await shown(page, 'page.latest.one').toEqual({ isLoading: false });
   expect(await page.evaluate('show(2); page.latest.one')).toEqual({ isLoading: false });
   expect(await page.evaluate('page.counts().urls')).toBe(0);
+});
+
+it('tells that it is loading until the first sync has ended, also in a tab that does not sync', async () => {
+  const { page, rows } = await scene({ _id: 'a', text: 'stored' });
+  const { open, passed } = gate();
+  await page.context().route(/_sync/, (route) => passed.then(() => route.continue()));
+  await page.evaluate('void db()');
+  const second = await page.context().newPage();
+  await second.goto(page.url());
+  await second.evaluate(`page.open(${JSON.stringify(world.urls)}); db = () => page.database('${rows.name}');
+    getting = db().get('a');
+    page.probe({
+      none: (hooks) => hooks.useLive(db(), { selector: { n: 1 } }),
+      draft: (hooks) => hooks.useDraft(db(), 'missing').isLoading,
+      text: (hooks) => Boolean(hooks.useSharedText(db(), 'a').text),
+    })`);
+  await shown(second, 'page.latest').toEqual({ none: { documents: [], isLoading: true }, draft: true, text: false });
+  open();
+  await shown(second, 'page.latest').toEqual({ none: { documents: [] }, draft: false, text: true });
+  expect(await second.evaluate('getting')).toMatchObject({ text: 'stored' });
 });
 
 it('fetches an attachment when the network is back, and lets none run scripts in the origin of the page', async () => {

@@ -4,6 +4,7 @@ import sqlite from 'node-sqlite3-wasm';
 import type { SeededRandom } from '../../simulation/random.ts';
 import { memoryStorage, openDevice, sqliteStorage } from '../../src/sdk/device/device.ts';
 import { Traffic } from '../network/traffic.ts';
+import { BrokenPromise } from './model/broken-promise.ts';
 import { cardId } from './model/card.ts';
 import { mayContain, type Revision, type Write } from './model/documents.ts';
 import { difference } from './replicas.ts';
@@ -40,6 +41,7 @@ function openReplica(world: World, random: SeededRandom, person: Person, databas
   const addresses = world.cluster.balancers(random);
   const device = openDevice(addresses, options);
   const replica = device.database(database.name, part && { selector: part.selector });
+  const openedAtMs = world.time.monotonic();
   const writes: Write[] = [];
   const beforeFirstSync: Write[] = [];
   const client = `the device of ${person}`;
@@ -98,11 +100,19 @@ function openReplica(world: World, random: SeededRandom, person: Person, databas
     const unsubscribe = replica.subscribe(endIfSent);
     endIfSent();
   };
+  /** A read that takes a document for missing has heard from a node, has found none, or has waited in vain. */
+  const getOrWait = async (id: string) => {
+    const read = await replica.get(id);
+    const { isLoading, node } = replica.sync;
+    if (!read && isLoading && !node && world.time.monotonic() - openedAtMs < 4_900)
+      throw new BrokenPromise('synced clients agree', `${client} lacks ${id}, and has not waited for its first sync`);
+    return read;
+  };
   const openTab = ({ syncs }: { readonly syncs: boolean }) => {
     const send = syncs ? timedFetch : () => Promise.reject(new TypeError('fetch failed'));
     const tab = openDevice(addresses, { ...options, fetch: send });
     world.endings.close.unshift(() => tab.close());
     return tab;
   };
-  return { replica, begin, expectSynced, openTab, traffic };
+  return { replica, begin, expectSynced, getOrWait, openTab, traffic };
 }

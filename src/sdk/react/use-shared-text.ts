@@ -45,7 +45,8 @@ export function useSharedText<Body extends object>(
     const update = () => {
       let { text } = shown;
       try {
-        if (Text && held?.draft && !failure && !signal.aborted) text ??= new Text(held.draft as TextDraft, textOptions);
+        if (Text && held?.draft && !held.state.isLoading && !failure && !signal.aborted)
+          text ??= new Text(held.draft as TextDraft, textOptions);
       } catch (error) {
         failure = error as Error;
       }

@@ -10,8 +10,10 @@ export const step: Step = {
   async run(world, random) {
     const database = random.pick(world.databases);
     const [person, id] = [drawWriter(random, database), random.pick(ids)];
-    const { begin, expectSynced, replica, who } = deviceOf(world, random, person, database);
-    const read = ((await replica.get(id)) ?? { _id: id }) as Revision;
+    const { begin, expectSynced, getOrWait, replica, who } = deviceOf(world, random, person, database);
+    // A read that does not wait leads to edits from before the first sync.
+    const reading = random.fork('waits').chance(0.5) ? getOrWait(id) : replica.get(id, { deadlineMs: 0 });
+    const read = ((await reading) ?? { _id: id }) as Revision;
     const { _id, _rev } = read;
     const deletes = _rev !== undefined && random.chance(0.25);
     const write = begin(deletes ? 'deletion' : 'edit', read);

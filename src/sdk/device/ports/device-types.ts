@@ -216,7 +216,7 @@ export interface ForeignRevision {
 
 /**
  * The client's database, on this device. `live` has no limit of 1,000 and keeps the objects of unchanged documents, and design documents
- * are left out. A query makes the index that it needs, in memory. Listeners are called when `sync` changes.
+ * are left out. A query scans until the device has built its index, in memory. Listeners are called when `sync` changes.
  */
 export interface DeviceDatabase<Body extends object> extends ClientCallsOnDevice<Body>, Watched {
   /** The status of this database's sync. */
