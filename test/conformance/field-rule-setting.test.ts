@@ -72,6 +72,8 @@ test.each<[object, string]>([
   [{ fields: { 'a..b': 'set' } }, '"a..b"'],
   [{ fields: { '': 'set' } }, 'empty name'],
   [{ fields: { _attachments: 'latest' } }, '"_attachments"'],
+  [{ fields: { _deleted: 'conflict' } }, '"_deleted" in `fields` is wrong. Its only rule is latest.'],
+  [{ fields: { '_deleted.a': 'latest' } }, '"_deleted.a"'],
   [{ fields: { 'vote*': 'counter' } }, '"vote*"'],
   [{ fields: { $a: 'set', '\\$a': 'counter' } }, 'the same field'],
   [{ fields: { ['a'.repeat(5_000)]: 'set' } }, 'fieldRulesBytesMax'],

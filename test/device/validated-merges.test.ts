@@ -760,6 +760,52 @@ describe('a dishonest device', () => {
     await fc.assert(property, { numRuns: sizeOfRun(25, 200) });
   });
 
+  it.each([
+    [1, 2],
+    [5, 1],
+  ])('brings %i votes in a tombstone, which count only if it may cast them', async (votes, counted) => {
+    const { ann, ben, sides } = await (await Board.open(strategy, fields)).card();
+    await ann.edit({ votes }).remove().push();
+    await ben.edit(vote).push();
+    expect(valuesOf(await sides(), 'votes')).toEqual([`${counted}`]);
+  });
+
+  it('cannot hide votes in the tally of a tombstone', async () => {
+    const { ann, ben, sides } = await (await Board.open(strategy, fields)).card();
+    const hide = forging(({ counts }) =>
+      Object.assign(counts.members.votes.tally.runs, { '2-aaaaaaaaaa': 100, '2-bbbbbbbbbb': -100 }),
+    );
+    await ann.edit(vote).remove().push(hide);
+    await ben.edit(vote).push();
+    expect(valuesOf(await sides(), 'votes')).toEqual(['1']);
+  });
+
+  it.each([
+    ['its time', 'locked', 1],
+    ['a write that it claims to have seen', 'locked', 1],
+    ['its time', 'open', 0],
+  ])('ends a concurrent edit by %s only if it may delete that one: %s', async (claim, col, left) => {
+    const source = `if (doc._deleted && old.col === 'locked') throw { forbidden: 'Locked.' };`;
+    const board = await Board.open(strategy, claim === 'its time' ? { ...fields, _deleted: 'latest' } : fields, source);
+    const { ann, ben, sides } = await board.card();
+    const write = writeIdOfRevision((await ben.edit({ col }).push()).entry.versions[0]!.rev, sha256Digest128);
+    const forge = forging((claimed) => {
+      if (claim === 'its time') claimed.times[claimed.heads[0]] += 30_000;
+      else Object.assign(claimed, { past: [write], ends: [ben.entry.versions[0]!.rev] });
+    });
+    await ann.remove().push(forge);
+    expect(await sides()).toHaveLength(left);
+  });
+
+  it('shows the counts of a tombstone only to an admin', async () => {
+    const board = await Board.open(strategy, fields);
+    const { ann } = await board.card({ ...card, labels: ['secret'] });
+    const docs = [{ id: (await ann.remove().push()).entry.id }];
+    const readBy = (user: string) => ask(user, 'POST', `${board.name}/_bulk_get?origins=true`, { docs });
+    expect(await readBy(admin.name)).toContain('secret');
+    expect(await readBy('ben')).toSatisfy((text: string) => text.includes('isDeletion') && !text.includes('secret'));
+  });
+
   it('cannot undo a protected change by a merge, a deletion of its side, or a refused parent', async () => {
     const board = await Board.open(strategy, fields);
     const { ann, ben, sides } = await board.card();

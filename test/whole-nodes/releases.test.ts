@@ -127,6 +127,16 @@ it('a single-leader database gets `merge` and `text` only once no member runs 0.
     expect(await inherited()).toBe('merge');
   }));
 
+it('the rule for `_deleted` is refused while a member runs 0.5.0', () =>
+  expectToHoldOn(three, async (world) => {
+    const node = world.cluster.members[2]!;
+    await node.stop();
+    await startAs(world, node, '0.5.0');
+    const replication = { fields: { _deleted: 'latest' } };
+    const { json } = await world.ask('admin', await leaderOf(world), 'PUT /list', { replication });
+    expect(json.reason).toBe(`The rule for \`_deleted\` needs 0.6.0 on all nodes: upgrade ${node.name}.`);
+  }));
+
 it('a node that was rolled back and has led counts as old, although the record still has its later release', () =>
   expectToHoldOn(three, async (world) => {
     const node = world.cluster.members[2]!;

@@ -199,6 +199,7 @@ export class ClusterNode extends RaftLeaderTracker implements ClusterServices {
   async requireResolverSupport({ choice, fields, resolver }: RequestedReplication, hasPassedBefore = false) {
     if (usesLogReplication(choice) && (resolver === 'text' || (resolver === 'merge' && !fields)))
       await this.#requireSetting('singleLeaderMerges', hasPassedBefore);
+    if (fields?._deleted) await this.#requireSetting('latestDeletion', hasPassedBefore);
   }
 
   #requireSetting(setting: GatedSetting, hasPassedBefore: boolean): Promise<void> {

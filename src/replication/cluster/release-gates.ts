@@ -21,6 +21,8 @@ const gatedSettings = {
   fields: { release: '0.5.0', subject: '`fields`' },
   // An older leader would merge nothing, and refuse to create the databases of a template.
   singleLeaderMerges: { release: '0.6.0', subject: 'This resolver of a single-leader database' },
+  // An older node would show a document that the others have deleted, until their merge arrives.
+  latestDeletion: { release: '0.6.0', subject: 'The rule for `_deleted`' },
 } as const;
 export type GatedSetting = keyof typeof gatedSettings;
 

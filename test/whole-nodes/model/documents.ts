@@ -54,6 +54,8 @@ export interface Write {
   madeByMs?: number;
   /** A device merges the conflicts in which it has an edit. */
   isOfDevice?: boolean;
+  /** PouchDB does not say whether it deletes a document or a side. */
+  isOfPouchDb?: boolean;
   /** The deletion is a `remove`, which also ends the sides that lose. */
   endsAllSides?: boolean;
   /** Why the write may be lost, although it was acknowledged. */
@@ -329,6 +331,7 @@ export class Documents {
     // The sides of a merged document have the same tokens, and differ in a field that several people change.
     const differs = ['a', 'b', 'n'].some((field) => leaf[field] !== deletion.read[field]);
     if (differs && settings.some(merges) && !deletion.endsAllSides) return 'other side';
+    if (!deletion.isOfPouchDb && [...settings, ...this.#settingsOf(deletion)].every(merges)) return 'returned';
     // A switch may bring a rule that merges old conflicts.
     const isRuleNew = this.settings.newSince(deletion.knownUntilMs).some(resolves);
     const isRecent = isRuleNew || conflicts.flat().some((write) => !mustKnow(deletion, write));

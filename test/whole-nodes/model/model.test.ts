@@ -20,7 +20,9 @@ function modelOf(replication: Replication = { strategy: 'multi-leader', resolver
   });
   const write = (kind: 'edit' | 'deletion', outcome: Write['outcome'], ...seen: string[]) => {
     state.nowMs += 10_000;
-    documents.end(documents.begin(kind, leaf(...seen)), outcome);
+    const made = documents.begin(kind, leaf(...seen));
+    documents.end(made, outcome);
+    return made;
   };
   const apart = (work: () => void) => contact.disturb('fault', async () => work());
   /** t1 and t2 create the document during a partition. */
@@ -191,13 +193,18 @@ describe('the excuse of an undone deletion', () => {
   const undone = breaks('deleted revisions stay deleted');
   const merge = { ...leaf('t1', 't2'), _rev: 'another merge' };
 
-  async function deletedAfterConflict(pauseMs: number) {
+  async function deletedAfterConflict(pauseMs: number, isOfPouchDb = true) {
     const model = modelOf({ strategy: 'multi-leader', resolver: 'merge' });
     await model.conflict();
     model.state.nowMs += pauseMs;
-    model.write('deletion', 'acknowledged', 't1', 't2');
+    model.write('deletion', 'acknowledged', 't1', 't2').isOfPouchDb = isOfPouchDb;
     return model;
   }
+
+  it('covers no deletion of a node or a device under a rule that merges', async () => {
+    const { documents } = await deletedAfterConflict(0, false);
+    expect(() => documents.judge([merge])).toThrow(undone);
+  });
 
   it('covers a merge of that time, but not the deleted revision', async () => {
     const { documents, state } = await deletedAfterConflict(0);

@@ -1,5 +1,6 @@
 /** Somebody deletes a document. `remove` would also delete the other sides, which the model does not count as seen. */
 
+import { deleteBallot } from '../ballot.ts';
 import { ids, readAndWrite } from '../edits.ts';
 import type { Step } from '../steps.ts';
 
@@ -14,5 +15,6 @@ export const step: Step = {
     await readAndWrite(world, random, target, (calls, { _id, _rev }) =>
       _rev === undefined ? undefined : calls.put({ _id, _rev, _deleted: true }),
     );
+    if (target.database.replication.fields && random.chance(0.5)) await deleteBallot(world, random, target.database);
   },
 };

@@ -89,6 +89,7 @@ export const step: Step = {
     const read: Revision = row?.doc ?? { _id: id };
     const deletes = read._rev !== undefined && random.chance(0.25);
     const write = database.documents.begin(deletes ? 'deletion' : 'edit', read, pulled.untilMs);
+    write.isOfPouchDb = true;
     const made = deletes ? { _id: id, _rev: read._rev!, _deleted: true } : editOf(random, read, write);
     const [result] = await local.bulkDocs([made]);
     if ('rev' in result!) writes.push({ write, made: { ...made, _rev: result.rev } });

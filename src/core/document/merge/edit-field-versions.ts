@@ -8,6 +8,7 @@ import type { DigestFunction, RevisionId } from '../graph/revision.ts';
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import { fieldValueComparisonKey, survivingFieldValues } from './field-merge.ts';
 import {
+  asUpgradeWrite,
   buildObjectVersionVector,
   digestOfString,
   emptyVersionVector,
@@ -198,6 +199,7 @@ function vectorAfterEdit(
     return buildObjectVersionVector(group.vector, sources, value, fields);
   context.writes += 1;
   const seen = sources.flatMap(listVersionVectorWriteIds);
-  const vector = { heads: [runs?.next(path, seen, context) ?? writeId], past: truncateFieldWriteHistory(seen) };
+  const head = context.isUpgrade ? asUpgradeWrite(writeId) : (runs?.next(path, seen, context) ?? writeId);
+  const vector = { heads: [head], past: truncateFieldWriteHistory(seen) };
   return isNew ? { ...vector, born: writeId } : buildObjectVersionVector(vector, sources, value, fields);
 }

@@ -19,6 +19,8 @@ interface Edit {
   /** With the edits that its author had heard of. */
   readonly removes?: { readonly item: string; readonly seen: ReadonlySet<RevisionId> };
   readonly title?: { readonly value: number; readonly ms: number };
+  readonly ms?: number;
+  readonly deletion?: { readonly ms: number; readonly seen: ReadonlySet<RevisionId> };
 }
 
 class Participant {
@@ -197,3 +199,51 @@ it('shows the right value or a conflict where PouchDB writes and relays, and rep
   // A rule that never merged would pass the property, too.
   expect(judged - contested).toBeGreaterThan(judged / 4);
 }, 600_000);
+
+it.each([
+  ['an edit that no deletion had seen', rules],
+  ['an edit after the last deletion, under `_deleted: latest`', { ...rules, _deleted: 'latest' } as const],
+])(
+  'keeps a document exactly if it has %s, and then with all its counts',
+  (_, rules: FieldRules) => {
+    const all = stories({ edit: 8, remove: 3, copy: 10, unmerged: 3, cross: 3, compact: 1, restart: 1 });
+    const property = fc.property(all, ([count, steps]) => {
+      const nodes = begin(count, { rules });
+      const expectLaw = ({ cards, known, lawful }: Participant) => {
+        const deletions = [...known.values()].flatMap(({ deletion }) => deletion ?? []);
+        const isEnded = ([revision, { ms = 0 }]: [RevisionId, Edit]) =>
+          deletions.some((deletion) => deletion.seen.has(revision) || (rules._deleted && deletion.ms > ms));
+        const stays = [...known].some((entry) => !entry[1].deletion && !isEnded(entry));
+        const { title, ...counts } = lawful;
+        expect(cards.map(shownBy)).toMatchObject(stays ? [counts] : []);
+      };
+      for (const [step, { at, field, from, kind, n }] of steps.entries()) {
+        const [node, other] = [nodes[at % count]!, nodes[from % count]!];
+        const [ms, { known, replica }] = [100 * (step + 1), node];
+        replica.nowMs = ms;
+        if (kind === 'edit' && replica.resolveConflicts().live.length > 0) {
+          // An edit that has lost under `latest` may be gone before the deletion arrives, so plain edits do not meet.
+          const plain: [Card, Edit] = [{ ...node.cards[0]!, [`note ${step}`]: n }, {}];
+          const isPlain = field === 'title' || field === 'note';
+          const [card, edit] = isPlain ? plain : changeOf(node, node.cards[0]!, field, n, ms);
+          node.write(card, { ...edit, ms }, 0);
+        }
+        if (kind === 'remove')
+          for (const side of replica.live)
+            known.set(replica.put(undefined, [side]), { deletion: { ms, seen: new Set(known.keys()) } });
+        if (kind === 'copy' || kind === 'cross' || kind === 'unmerged') node.pull(other);
+        if (kind === 'cross') other.pull(nodes[(from + 1) % count]!);
+        if (kind === 'compact') replica.compact();
+        if (kind === 'restart') replica.restart();
+        for (const each of kind === 'unmerged' ? [] : [node, other]) {
+          each.replica.resolveConflicts();
+          expectLaw(each);
+        }
+      }
+      comeToRest(nodes);
+      expectLaw(nodes[0]!);
+    });
+    fc.assert(property, { numRuns: 5 * numRuns, endOnFailure: true });
+  },
+  600_000,
+);

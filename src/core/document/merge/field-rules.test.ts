@@ -188,8 +188,21 @@ it('keeps a document alive by a vote that a deletion has not seen, and deletes t
   node.change({ n: 1 }).put(undefined);
   const undone = copyOf(node);
   undone.put({ n: 1 });
-  expect(node.pull(voter).resolveConflicts().sides).toEqual([{ n: 10 }]);
+  expect(node.pull(voter).resolveConflicts().sides).toEqual([{ n: 11 }]);
   expect(undone.pull(voter).resolveConflicts().sides).toEqual([{ n: 1 }, { n: 10 }]);
+});
+
+it.each([
+  { counts: 1 },
+  { ends: [1] },
+  ...[1, 'null', '{', '{"n":"x"}', '{"n":7}', '['.repeat(9_000)].map((body) => ({ body })),
+])('takes no counts from a malformed tombstone: %#', (junk) => {
+  const node = created({ n: 0 });
+  const sender = copyOf(node).change({ n: 1 });
+  const versions = JSON.parse(sender.fieldVersionsOf(sender.put(undefined))!);
+  Object.assign('body' in junk ? versions.counts : versions, junk);
+  Object.assign(sender, { fieldVersionsOf: () => JSON.stringify(versions) });
+  expect(node.change({ n: 10 }).pull(sender).resolveConflicts().sides).toEqual([{ n: 10 }]);
 });
 
 it('throws for no field versions that a device may send', () => {

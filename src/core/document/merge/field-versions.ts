@@ -43,8 +43,12 @@ export interface FieldVersionVector {
 export interface FieldVersions extends FieldVersionVector {
   /** The revision with which the field versions began, unless it is the document's first. Those of two origins cannot be compared. */
   readonly origin?: FieldWriteId | undefined;
-  /** The revision deleted the whole document, and not one side of a conflict. */
+  /** Whether a tombstone deleted the whole document, or one side of a conflict. Its `heads` name it if its time counts (deletions.ts). */
   readonly isDeletion?: boolean | undefined;
+  /** The last revisions of the other branches that had ended when the document was deleted. */
+  readonly ends?: readonly RevisionId[] | undefined;
+  /** Only of a tombstone: the counters and sets of its parent, as canonical JSON with their vectors (deleted-counts.ts). */
+  readonly counts?: (FieldVersionVector & { readonly body: string }) | undefined;
   /** The revision deleted one side of a conflict. These are the writes of the values that no other side had. */
   readonly dropped?: FieldVersionVector | undefined;
   /** Stands in for the content after a compaction; see traced-field-versions.ts. */
@@ -71,10 +75,12 @@ export interface RevisionBodyAndAttachments {
 export const fieldVersionsLengthMax = 65_536;
 /** The latest writes stay even if their run has a later one, because two replicas may put one revision into two runs. */
 const recentWritesKept = 6;
-const pastWritesMax = 32;
+export const pastWritesMax = 32;
 /** The vectors of so many removed fields stay in each object. */
 const removedFieldsMax = 250;
-const depthMax = 300;
+export const fieldVersionsDepthMax = 300;
+/** Part of the stored format. Each write of an upgrade has a run of its own with this start. */
+const upgradeRunPrefix = '~_u';
 const writeIdPattern = /^\d{1,16}-\w{10}(~\w{12})?$/;
 
 export const emptyVersionVector: FieldVersionVector = { heads: [], past: [] };
@@ -91,6 +97,10 @@ export function writeIdOfRevision(revision: RevisionId, digest: DigestFunction):
 export function splitFieldWriteId(writeId: FieldWriteId): [revision: FieldWriteId, run?: string] {
   return writeId.split('~') as [FieldWriteId, string?];
 }
+
+/** A write that gives the document a new shape, and is nobody's edit. */
+export const asUpgradeWrite = (writeId: FieldWriteId) => writeId + upgradeRunPrefix + writeId.slice(-10);
+export const isUpgradeWrite = (writeId: FieldWriteId) => writeId.includes(upgradeRunPrefix);
 
 export const generationOfWrite = (writeId: FieldWriteId) => Number.parseInt(writeId, 10);
 const latestFirst = (a: FieldWriteId, b: FieldWriteId) =>
@@ -208,6 +218,11 @@ export function listVersionVectorWriteIds({ heads, past }: FieldVersionVector): 
   return [...heads, ...past];
 }
 
+/** A vector, and those of all fields inside it. */
+export function listNestedVersionVectors(vector: FieldVersionVector): FieldVersionVector[] {
+  return [vector, ...Object.values(vector.members ?? {}).flatMap(listNestedVersionVectors)];
+}
+
 export function truncateFieldWriteHistory(past: readonly FieldWriteId[]): readonly FieldWriteId[] {
   const sorted = [...new Set(past)].sort(latestFirst);
   const latest = firstOfRuns(sorted);
@@ -273,7 +288,9 @@ export function withoutFutureTimes(text: string, latestMs: number): string {
 export function decodeFieldVersions(text: string): FieldVersions | undefined {
   try {
     const fieldVersions: unknown = JSON.parse(text);
-    return isFieldVersions(fieldVersions, depthMax) ? withoutTimelessWrites(fieldVersions, text) : undefined;
+    return isFieldVersions(fieldVersions, fieldVersionsDepthMax)
+      ? withoutTimelessWrites(fieldVersions, text)
+      : undefined;
   } catch (error) {
     if (error instanceof SyntaxError) return undefined;
     throw error;
@@ -282,12 +299,14 @@ export function decodeFieldVersions(text: string): FieldVersions | undefined {
 
 function isFieldVersions(value: unknown, depthLeft: number): value is FieldVersions {
   if (!isJsonObject(value) || depthLeft < 0) return false;
-  const { born, dropped, heads, members: fields = {}, origin, past } = value;
+  const { born, counts, dropped, ends = [], heads, members: fields = {}, origin, past } = value;
   const areWriteIds = (list: unknown) =>
     Array.isArray(list) && list.every((writeId) => typeof writeId === 'string' && writeIdPattern.test(writeId));
   return (
     [heads, past, [born, origin].filter((writeId) => writeId !== undefined)].every(areWriteIds) &&
-    (dropped === undefined || isFieldVersions(dropped, depthLeft - 1)) &&
+    [counts, dropped].every((each) => each === undefined || isFieldVersions(each, depthLeft - 1)) &&
+    Array.isArray(ends) &&
+    ends.every((revision) => typeof revision === 'string') &&
     isJsonObject(fields) &&
     Object.values(fields).every((field) => isFieldVersions(field, depthLeft - 1))
   );

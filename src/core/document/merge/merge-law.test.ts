@@ -268,3 +268,55 @@ it('comes to rest and loses no last write where field versions are dropped on th
   });
   fc.assert(property, { numRuns, endOnFailure });
 }, 600_000);
+
+it('keeps a document exactly if it has an edit that no deletion had seen, whoever deletes and whoever has merged', () => {
+  const phase = (...kinds: string[]) => fc.array(fc.tuple(fc.constantFrom(...kinds), who, who), { maxLength: 12 });
+  // A deletion meets merges without further edits only if the edits have had time to spread.
+  const [editing, copying] = [phase('edit', 'edit', 'copy'), phase('copy', 'unmerged', 'unmerged', 'tidy')];
+  const steps = fc
+    .tuple(editing, copying, copying, phase('remove', 'pouchRemoves', 'edit', 'copy', 'unmerged', 'tidy'))
+    .map((phases) => phases.flat());
+  const property = fc.property(fc.integer({ min: 2, max: 4 }), steps, (count, story) => {
+    const nodes = Array.from({ length: count }, () => {
+      const replica = new MergingTestReplica();
+      replica.put({ first: true });
+      // The edits that the replica has heard of, and those of them that a deletion had seen.
+      return { replica, edits: new Set([-1]), deleted: new Set<number>() };
+    });
+    type Node = (typeof nodes)[number];
+    const pull = (to: Node, from: Node) => {
+      to.replica.pull(from.replica);
+      for (const name of ['edits', 'deleted'] as const) for (const edit of from[name]) to[name].add(edit);
+    };
+    const resolve = ({ deleted, edits, replica }: Node) => {
+      const { sides } = replica.resolveConflicts();
+      const staying = [...edits].filter((edit) => !deleted.has(edit));
+      expect(sides.length).toBe(Math.min(staying.length, 1));
+      for (const edit of staying.filter((each) => each >= 0)) expect(sides[0]).toHaveProperty(`edit${edit}`);
+    };
+    for (const [step, [kind, at, from]] of story.entries()) {
+      const node = nodes[at % count]!;
+      const { deleted, edits, replica } = node;
+      const author = kind === 'remove' ? replica : new MergingTestReplica({ keepsFieldVersions: false }).pull(replica);
+      if (kind === 'edit' && replica.live.length > 0) {
+        replica.change({ [`edit${step}`]: true });
+        edits.add(step);
+      }
+      if (kind === 'copy' || kind === 'unmerged') pull(node, nodes[from % count]!);
+      if (kind === 'remove' || kind === 'pouchRemoves') {
+        for (const side of author.live) author.put(undefined, [side]);
+        for (const edit of edits) deleted.add(edit);
+      }
+      // CouchDB's way to end a conflict of equal sides deletes no edit.
+      const [winner, loser] = author.sides.map((side) => JSON.stringify(side));
+      if (kind === 'tidy' && loser && winner === loser) author.put(undefined, [author.live[1]!]);
+      if (kind === 'tidy' || kind === 'pouchRemoves') replica.pull(author);
+      if (kind !== 'unmerged') resolve(node);
+    }
+    for (let round = 0; round < 3 * count; round++) {
+      for (const [at, node] of nodes.entries()) pull(node, nodes[(at + 1) % count]!);
+      for (const node of nodes) resolve(node);
+    }
+  });
+  fc.assert(property, { numRuns: 5 * numRuns, endOnFailure });
+}, 600_000);

@@ -192,6 +192,46 @@ describe('a deletion', () => {
     expect([a.sides, b.sides]).toEqual([[], []]);
   });
 
+  it('is not undone by a merge of the sides that PouchDB has deleted meanwhile', () => {
+    const [a, b] = pair({ n: 0, c: 0 });
+    const pouch = new MergingTestReplica({ keepsFieldVersions: false });
+    pouch.pull(a.change({ a: 1, c: 1 }).pull(b.change({ b: 1, c: 2 })));
+    for (const side of pouch.live) pouch.put(undefined, [side]);
+    expect(a.resolveConflicts().pull(pouch).resolveConflicts().sides).toEqual([]);
+  });
+
+  it.each([undefined, { 'o.n': 'counter' } as const])('is not undone by a merge of 40 writers (rules: %o)', (rules) => {
+    const first = new MergingTestReplica({ rules });
+    first.put({ o: { n: 0 } });
+    const writers = Array.from({ length: 41 }, (_, n) =>
+      new MergingTestReplica({ rules }).pull(first).change({ o: { n: 1, [`w${n}`]: true } }),
+    );
+    const mergeOf = (some: MergingTestReplica[]) =>
+      some.reduce((node, writer) => node.pull(writer).resolveConflicts(), new MergingTestReplica({ rules }));
+    const deleter = mergeOf(writers.slice(1));
+    deleter.put(undefined);
+    const sidesBeside = (some: MergingTestReplica[]) => mergeOf(some).pull(deleter).resolveConflicts().sides;
+    expect(sidesBeside(writers.slice(1).reverse())).toEqual([]);
+    expect(sidesBeside(writers)).toMatchObject([{ o: { w0: true, n: rules ? 41 : 1 } }]);
+  });
+
+  it('of a losing side keeps an equal winner, also beside an old deletion, and that of the winner keeps nothing', () => {
+    const [a, b] = pair({ n: 0 });
+    const early = new MergingTestReplica().pull(a);
+    early.put(undefined);
+    const c = new MergingTestReplica().pull(a).change({ c: 1 });
+    const [a1, b1] = [a.change({ a: 1 }), b.change({ b: 1 })].map((each) => new MergingTestReplica().pull(each));
+    a.pull(b1!).resolveConflicts().pull(c).resolveConflicts();
+    b.pull(c).resolveConflicts().pull(a1!).resolveConflicts().pull(a).pull(early);
+    expect(b.live).toHaveLength(2);
+    const pouch = new MergingTestReplica({ keepsFieldVersions: false }).pull(b);
+    const other = new MergingTestReplica().pull(b);
+    other.put(undefined);
+    expect(other.resolveConflicts().sides).toEqual([]);
+    pouch.put(undefined, [pouch.live[1]!]);
+    expect(b.pull(pouch).resolveConflicts().sides).toEqual([{ n: 0, a: 1, b: 1, c: 1 }]);
+  });
+
   it('does not take away a document without fields that somebody has made again', () => {
     const [a, b] = pair({});
     b.put({});

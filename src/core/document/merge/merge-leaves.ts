@@ -11,7 +11,7 @@
  * Invariants:
  * 1. A leaf is merged or ended only in favour of better leaves. So two replicas never end each other's last holder of a value.
  * 2. A side goes on with its own contested values, and the winner's side goes on winning.
- * 3. An edit that a deletion had not seen keeps the document alive.
+ * 3. An edit that no deletion had seen keeps the document alive, with all its counts (deletions.ts, deleted-counts.ts).
  * 4. The deletion of a side resolves its contested values, also where that side has taken further changes meanwhile.
  * 5. Where field versions are stored, one id stands for one set of writes, because a replica never fetches a revision that it has.
  */
@@ -34,6 +34,8 @@ import {
   type ResolvableLeaf,
 } from './conflict-resolution.ts';
 import { withFewHeads } from './crowded-heads.ts';
+import { encodeTombstoneVersions, withCounts } from './deleted-counts.ts';
+import { deletionsOfDocument, findPrevailingDeletion, readTombstones, type Tombstone } from './deletions.ts';
 import {
   type FieldMergeOptions,
   findUnseenFieldWrites,
@@ -77,6 +79,8 @@ export interface LeafMergeInput {
   readonly history: DocumentHistoryReader;
   /** Makes a merge also of leaves that add nothing, in place of ending them. */
   readonly joinsAllSides?: boolean;
+  /** A device leaves the counts of tombstones to the nodes, whose validation functions would take them for its own edit. */
+  readonly omitsDeletedCounts?: boolean;
 }
 
 interface Side extends RevisionWithFieldVersions {
@@ -84,6 +88,8 @@ interface Side extends RevisionWithFieldVersions {
   /** It has the field versions of another leaf that says the same. */
   readonly isTwin: boolean;
   readonly stored: FieldVersions | undefined;
+  /** It has taken counts from a tombstone, which its leaf lacks. */
+  readonly hasDeletedCounts?: boolean;
 }
 
 export function mergeConflictingLeaves(input: LeafMergeInput): ConflictResolution {
@@ -94,23 +100,28 @@ export function mergeConflictingLeaves(input: LeafMergeInput): ConflictResolutio
 export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   const { history, leaves, rule } = input;
   const live = leaves.filter(({ deleted }) => !deleted).sort(compareLeavesByWinnerRule);
-  const deletion = deletionOfAll(live, input);
-  if (deletion || live.length < 2) return () => deletion ?? { kind: 'settled' };
+  const tombstones = live.length > 0 ? readTombstones(leaves, history) : [];
+  const deletion = deletionOfAll(live, tombstones, history);
+  const counted = deletionsOfDocument(input.omitsDeletedCounts ? [] : tombstones).flatMap(({ vector }) =>
+    vector.counts ? vector : [],
+  );
+  if (deletion || (live.length < 2 && counted.length === 0)) return () => deletion ?? { kind: 'settled' };
   const defaults = supersededDefaultsAmong(live.map(({ revision }) => revision));
   if (defaults.length > 0) return () => endOf(defaults, input);
   // The winner may need three more generations. Only a malicious replicator can make a revision that has none left.
   if (generationOf(live[0]!.revision) > revisionGenerationMax - 3) return () => ({ kind: 'kept' });
   const bodies = typeof rule === 'string' ? [] : live.map(parseRevisionBody);
-  const text = typeof rule === 'string' || !bodies.every(rule.isTextFieldMergeable) ? undefined : rule;
+  const text =
+    typeof rule === 'string' || live.length < 2 || !bodies.every(rule.isTextFieldMergeable) ? undefined : rule;
   const comparable = comparableSides(live, history, text?.omitTextFields ?? ((value) => value));
-  const sides = history.rules && comparable.length > 1 ? withRules(comparable, history) : comparable;
-  if (sides.length < 2) return () => ({ kind: 'kept' });
+  const ruled = history.rules && comparable.length > 0 ? withRules(comparable, history) : comparable;
+  const sides = ruled.map((side) => withDeletedCounts(side, counted, history));
+  if (live.length < 2 && !sides[0]?.hasDeletedCounts) return () => ({ kind: 'settled' });
+  if (live.length > 1 && sides.length < 2) return () => ({ kind: 'kept' });
   const chosen = sides.map(({ leaf }) => leaf);
   const chosenBodies = chosen.map((leaf) => bodies[live.indexOf(leaf)]!);
   const texts = text && planTextFieldMerge(text, chosen, chosenBodies, history);
-  const dropped = leaves.flatMap(
-    ({ deleted, revision }) => (deleted && readStoredFieldVersions(history, revision)?.dropped) || [],
-  );
+  const dropped = tombstones.flatMap(({ vector }) => vector.dropped ?? []);
   // Field versions may still show that only one side has written the text. Not so in a save, where `latest` would drop words.
   const byFields = text?.isOfDocument && !history.isSynthetic && planLeafMerge({ ...input, rule: 'merge' });
   return () => {
@@ -126,30 +137,24 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   };
 }
 
-/** Merges that crossed a deletion bring nothing new, and must not bring the document back. */
+/** Invariant 3. Undefined when the document stays. */
 function deletionOfAll(
   live: readonly ResolvableLeaf[],
-  { history, leaves }: LeafMergeInput,
+  tombstones: readonly Tombstone[],
+  history: DocumentHistoryReader,
 ): ConflictResolution | undefined {
-  for (const leaf of live.length > 0 ? leaves : []) {
-    if (!leaf.deleted || readStoredFieldVersions(history, leaf.revision)?.isDeletion !== true) continue;
-    const deletion = deriveFieldVersionsFromAncestors(history, leaf.revision);
-    assert(deletion, 'a tombstone with stored field versions needs no ancestor');
-    const isSeen = ({ attachments, body, revision }: ResolvableLeaf) => {
-      // Field versions tell nothing of a document without fields, which may have been made again.
-      const side =
-        body.length > 2 || attachments.length > 0 ? deriveFieldVersionsFromAncestors(history, revision) : undefined;
-      return side && side.vector.origin === deletion.vector.origin && !findUnseenFieldWrites([deletion], side);
-    };
-    if (!live.every(isSeen)) continue;
-    const parents = [leaf, ...live];
-    if (parents.some(({ revision }) => generationOf(revision) >= revisionGenerationMax)) return undefined;
-    return {
-      kind: 'merged',
-      revision: revisionOf(parents, { ...leaf, marks: encodeFieldVersions(deletion.vector) }, history),
-    };
-  }
-  return undefined;
+  const deletion = findPrevailingDeletion(live, tombstones, history);
+  if (deletion === undefined) return undefined;
+  const parents = [deletion.leaf, ...live];
+  if (parents.some(({ revision }) => generationOf(revision) >= revisionGenerationMax)) return undefined;
+  const next = { ...deletion.leaf, marks: encodeTombstoneVersions(deletion.vector) };
+  return { kind: 'merged', revision: revisionOf(parents, next, history) };
+}
+
+function withDeletedCounts(side: Side, counted: readonly FieldVersions[], { rules }: DocumentHistoryReader): Side {
+  const joined = withCounts(side, counted, rules);
+  if (joined === side) return side;
+  return { ...joined, stored: side.stored === side.vector ? joined.vector : side.stored, hasDeletedCounts: true };
 }
 
 /** The leaves whose field versions can be compared, the best first. The others wait for a replica that knows more, or for a person. */
@@ -271,14 +276,15 @@ function goalsOf(
       marks: fieldVersions,
       stamp: isContested ? leaf.stamp : latestStamp(sides),
     };
-    const tallies = fieldVersions === undefined || talliesOf(result) === talliesOf(side) ? '' : talliesOf(result);
+    const hasOwnTallies = !side.hasDeletedCounts && talliesOf(result) === talliesOf(side);
+    const tallies = fieldVersions === undefined || hasOwnTallies ? '' : talliesOf(result);
     const writes =
       fieldVersions && areStored && isContested ? nameBorrowedWrites([side, ...others], result, options) : '';
     return {
       leaf,
       next,
       absorbed: others.map((other) => other.leaf),
-      borrowed: (isContested && writes + tallies) || undefined,
+      borrowed: ((isContested || side.hasDeletedCounts) && writes + tallies) || undefined,
       isFlagged: takesFirstText(result.indexes[0]!),
       state: rank < updatedSidesMax ? stateOfSide(side, { areVersionsWanted, next, result, tallies }) : 'current',
     };

@@ -38,7 +38,8 @@ import {
   writeIdOfRevision,
 } from './field-versions.ts';
 import { type LeafMergeInput, mergeConflictingLeaves } from './merge-leaves.ts';
-import { contentOfOutline } from './outlined-content.ts';
+import { contentOfFields, contentOfOutline } from './outlined-content.ts';
+import { checkPushedCounts, endsUnseenWrites } from './pushed-deletion.ts';
 import { withStoredTallies } from './ruled-revisions.ts';
 import { formatTallies } from './tallied-fields.ts';
 import {
@@ -84,6 +85,10 @@ export interface PushedEditReview {
   readonly fieldVersions: string | undefined;
   /** The review holds only if the function accepts all of these. Otherwise it is repeated with `detourResults`. */
   readonly detours: readonly DetourCheck[];
+  /** Of a deletion: its base with its counts. If the sender may write that, these field versions count in place of the others. */
+  readonly counted?:
+    | { readonly content: RevisionBodyAndAttachments; readonly fieldVersions: string | undefined }
+    | undefined;
 }
 
 type Side = ResolvableLeaf | MultiParentRevision;
@@ -203,7 +208,7 @@ function reviewFieldVersions(
   sides: Base['sides'],
   given: LeafMergeInput,
   readLeaves: () => readonly VersionedLeaf[],
-): Pick<PushedEditReview, 'detours' | 'fieldVersions' | 'overwritten'> {
+): Pick<PushedEditReview, 'counted' | 'detours' | 'fieldVersions' | 'overwritten'> {
   const { history } = given;
   const bases = sides.flatMap((side) => versionedSide(history, side, own.vector) ?? []);
   const isComparable = bases[0] !== undefined && bases[0].vector.origin === own.vector.origin;
@@ -214,12 +219,21 @@ function reviewFieldVersions(
     return detourResults.get(JSON.stringify(detour.path)) ?? 'allowed';
   };
   const checked = checkPushedFieldVersions(own, isComparable ? bases : [unversioned(undefined)], readLeaves(), judge);
-  const overwritten = new Set(checked.overwritten.map(({ revision }) => revision));
+  const vector = pushed.deleted ? decodeFieldVersions(checked.fieldVersions ?? '') : undefined;
+  const parents = [pushed.parent ?? [], pushed.named].flat();
+  const deletion = vector && { own, checked: vector, parents, bases, leaves: readLeaves() };
+  const ended = readLeaves().filter((leaf) => deletion && endsUnseenWrites(deletion, leaf, history));
+  const counts = deletion && isComparable ? checkPushedCounts(deletion, history) : undefined;
+  const overwritten = new Set([...checked.overwritten, ...ended].map(({ revision }) => revision));
   // Without a base, nothing tells which fields the sender has changed since his ancestors.
   const isBlind = !isComparable && pushedAncestorsOf(pushed).some((each) => findRevisionGraphNode(history.graph, each));
   return {
     fieldVersions: checked.fieldVersions,
     overwritten: liveLeavesOf(given).filter(({ revision }) => isBlind || overwritten.has(revision)),
+    counted: counts && {
+      content: contentOfFields(counts.value, sides[0]!.attachments),
+      fieldVersions: counts.fieldVersions,
+    },
     detours: planDetourChecks(detours, { base: sides[0] ?? pushed, pushed }),
   };
 }
@@ -283,7 +297,9 @@ export function areLeavesSuperseded(ended: readonly RevisionId[], { history, lea
     return leaves.some((other) => {
       if (leaf === undefined || other === leaf) return false;
       const result = mergeConflictingLeaves({ rule, history, leaves: [leaf, other] });
-      return result.kind === 'ended' ? result.revisions.includes(revision) : result.kind === 'merged' && other.deleted;
+      return result.kind === 'ended'
+        ? result.revisions.includes(revision)
+        : result.kind === 'merged' && result.revision.deleted;
     });
   });
 }

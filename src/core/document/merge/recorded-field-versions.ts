@@ -4,13 +4,17 @@
  */
 
 import type { RevisionId } from '../graph/revision.ts';
-import { revisionGraphNodeOf } from '../graph/revision-graph.ts';
+import { findRevisionGraphNode, revisionGraphNodeOf } from '../graph/revision-graph.ts';
+import { countsOf, encodeTombstoneVersions } from './deleted-counts.ts';
+import { withDeletionFacts } from './deletions.ts';
 import type { FieldWriteIdAllocator, FieldWriteIdOptions } from './edit-field-versions.ts';
 import { findWritesUniqueToConflictSide } from './field-merge.ts';
+import { documentRuleScope } from './field-rules.ts';
 import {
   createAncestorWritePredicate,
   decodeFieldVersions,
   encodeFieldVersions,
+  type FieldVersions,
   type FieldVersionVector,
   writeIdOfRevision,
 } from './field-versions.ts';
@@ -36,7 +40,8 @@ export function fieldVersionsForLocalEdit(
   author: FieldWriteIdOptions,
 ): string | undefined {
   const { graph, rules } = history;
-  const parents = revisionGraphNodeOf(graph, revision).parents.map((parent) => {
+  const { deleted, parents: ids } = revisionGraphNodeOf(graph, revision);
+  const parents = ids.map((parent) => {
     // A device lacks the ancestors that a node could trace. Under rules, both must give an edit the same origin.
     const isTraced = !rules || readStoredFieldVersions(history, parent);
     const traced = isTraced && deriveFieldVersionsFromAncestors(history, parent, author.runs);
@@ -47,8 +52,12 @@ export function fieldVersionsForLocalEdit(
   if (!own) return undefined;
   const edit = deriveFromParents([first, ...others], [revision, own], author);
   const vector = rules ? ruledLocalEdit(history, [revision, edit], parents, author) : edit.vector;
-  const isDeletion = graph.leaves[0]!.deleted || undefined;
-  return encodeFieldVersions({ ...vector, isDeletion, dropped: droppedBy(history, revision) });
+  if (!deleted) return encodeFieldVersions(vector);
+  const tallied = parents.flatMap((parent, at) =>
+    rules && parent ? withStoredTallies(history, ids[at]!, parent) : [],
+  );
+  const tombstone = withDeletionFacts(history, revision, { ...vector, dropped: droppedBy(history, revision) });
+  return encodeTombstoneVersions({ ...tombstone, counts: countsOf(tallied, rules) });
 }
 
 /** @param given the field versions that the client has brought, if any. Under rules, those that were made without rules are completed */
@@ -58,8 +67,10 @@ export function fieldVersionsForForeignRevision(
   runs: FieldWriteIdAllocator,
   given?: string,
 ): string | undefined {
-  const { rules } = history;
+  const { graph, rules } = history;
+  const { deleted } = revisionGraphNodeOf(graph, revision);
   const brought = given === undefined ? undefined : decodeFieldVersions(given);
+  if (deleted && brought?.times && !brought.counts) return withCountsOfAncestor(history, revision, brought);
   if (given !== undefined && (!rules || brought?.times)) return given;
   const own = brought
     ? { ...withInitialFieldVersions(history, revision)!, vector: brought }
@@ -67,15 +78,30 @@ export function fieldVersionsForForeignRevision(
   if (own === undefined) return undefined;
   const isKnown = (ancestor: RevisionId) => withInitialFieldVersions(history, ancestor) !== undefined;
   const vector = rules ? ruledForeignRevision(history, [revision, own], { isTraced: !brought, isKnown }) : own.vector;
-  return vector && encodeFieldVersions({ dropped: brought ? undefined : droppedBy(history, revision), ...vector });
+  if (vector === undefined || !deleted) return vector && encodeFieldVersions(vector);
+  if (brought) return withCountsOfAncestor(history, revision, vector);
+  const tombstone = withDeletionFacts(history, revision, { ...vector, dropped: droppedBy(history, revision) });
+  return withCountsOfAncestor(history, revision, tombstone);
+}
+
+/** A tombstone that has come without counts gets those of its nearest ancestor that is here. */
+function withCountsOfAncestor(history: DocumentHistoryReader, tombstone: RevisionId, vector: FieldVersions) {
+  const { graph, rules } = history;
+  const parentOf = (revision: RevisionId) => findRevisionGraphNode(graph, revision)?.parents[0];
+  for (let each = documentRuleScope(rules).hasTallies && parentOf(tombstone); each; each = parentOf(each)) {
+    const ancestor = withInitialFieldVersions(history, each);
+    if (ancestor === undefined) continue;
+    const own = { ...ancestor, vector: readStoredFieldVersions(history, each) ?? ancestor.vector };
+    return encodeTombstoneVersions({ ...vector, counts: countsOf([withStoredTallies(history, each, own)], rules) });
+  }
+  return encodeFieldVersions(vector);
 }
 
 /** The writes that a deletion resolves, if it ends one side of a conflict. */
 function droppedBy(history: DocumentHistoryReader, revision: RevisionId): FieldVersionVector | undefined {
   const { digest, graph } = history;
-  const { deleted, parents } = revisionGraphNodeOf(graph, revision);
-  const [parent] = parents;
-  if (!deleted || parent === undefined || graph.leaves[0]!.deleted) return undefined;
+  const [parent] = revisionGraphNodeOf(graph, revision).parents;
+  if (parent === undefined || graph.leaves[0]!.deleted) return undefined;
   const others = graph.leaves
     .slice(0, comparedSidesMax)
     .filter(
@@ -97,7 +123,8 @@ export function fieldVersionsAfterCompaction(history: DocumentHistoryReader, rev
   if (own === undefined) return undefined;
   const stored = { ...own, vector: readStoredFieldVersions(history, revision) ?? own.vector };
   const fieldVersions = (history.rules ? withStoredTallies(history, revision, stored) : stored).vector;
-  return encodeFieldVersions({ ...withoutPast(fieldVersions), outline: outlineOf(own.value, history.digest) });
+  const outline = outlineOf(own.value, history.digest);
+  return encodeFieldVersions({ ...withoutPast(fieldVersions), counts: undefined, outline });
 }
 
 function withoutPast<Of extends FieldVersionVector>(vector: Of): Of {

@@ -64,6 +64,7 @@ export function resolveDeviceConflict(given: DeviceDocumentEntry, ofDatabase: De
     const resolution = mergeConflictingLeaves({
       rule,
       history,
+      omitsDeletedCounts: true,
       leaves: [...some.map(toResolvableLeaf), ...tombstones],
     });
     let next = resolution.kind === 'ended' ? resolution.revisions.reduce(end, entry) : entry;

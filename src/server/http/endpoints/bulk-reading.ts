@@ -3,6 +3,7 @@
 import { limits } from '../../../core/config/config.ts';
 import { generationOf, parseRevision } from '../../../core/document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../../core/document/graph/tree-projection.ts';
+import { withoutDeletedCounts } from '../../../core/document/merge/deleted-counts.ts';
 import { failure, TercetError } from '../../../core/errors/errors.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { OpenRevsReadOutcome } from '../../../storage/database/model.ts';
@@ -164,8 +165,12 @@ function find(context: BulkGetContext, wanted: RequestedRow): LookupResult {
   try {
     const found = lookUp(context, wanted);
     if (!context.withOrigins || found.kind === 'refused') return found;
-    const originOf = (one: OpenRevsReadOutcome) =>
-      one.kind === 'found' ? readRevisionOrigin(context.database, one.document) : undefined;
+    const { database, exchange } = context;
+    const originOf = (one: OpenRevsReadOutcome) => {
+      const origin = one.kind === 'found' ? readRevisionOrigin(database, one.document) : undefined;
+      // The counts of a tombstone are deleted data.
+      return origin && !exchange.principal.isAdmin ? { ...origin, marks: withoutDeletedCounts(origin.marks) } : origin;
+    };
     return { ...found, origins: found.revisions.map(originOf) };
   } catch (error) {
     // A damaged document fails alone, so that a replicator still gets the others.

@@ -21,6 +21,8 @@ export function parseFieldRules({ read }: RequestParameterReader): FieldRules | 
     throw failure('bad_request', `\`fields\` has at most ${limits[limit]} bytes (${limit}).`, { limit });
   const paths = new Set<string>();
   for (const [path, rule] of Object.entries(fields)) {
+    if (path === '_deleted' && rule !== 'latest')
+      throw wrongRuleError(path, 'Its only rule is latest. Without it, an edit wins against a concurrent deletion.');
     const names = JSON.stringify(parseRulePath(path));
     if (paths.has(names)) throw wrongRuleError(path, 'Another path names the same field.');
     paths.add(names);
@@ -39,7 +41,8 @@ export function rejectRulesForSharedText(fields: FieldRules): void {
 }
 
 function parseRulePath(path: string): readonly string[] {
-  if (path.startsWith('_')) throw wrongRuleError(path, 'Fields that begin with an underscore have no rules.');
+  if (path.startsWith('_') && path !== '_deleted')
+    throw wrongRuleError(path, 'Fields that begin with an underscore have no rules, except `_deleted`.');
   let names: readonly string[];
   try {
     names = parseFieldPath(path);

@@ -7,6 +7,7 @@
  *     an edit                about each contested side that it ends               the node refuses it
  *                            about each leaf that its field versions overwrite    it loses its field versions
  *                            about each detour in its field versions              the write of that field is dropped, or unverified
+ *                            about the counts that a deletion brings              it gets those of its parent
  *     a choice of a side     nothing
  *
  * A merge has then `passed`. The others are still validated like every write, an edit against its base as the `former` document.
@@ -110,7 +111,10 @@ async function judgeFieldVersions(pushed: PushedCase, review: PushedEditReview):
     for (const field of paths) detourResults.push([field, isOfRival && !mayReturn ? 'forbidden' : 'unverified']);
   }
   const allowed = detourResults.length > 0 ? await pushed.review(detourResults) : review;
-  return { ...arrival, former, marks: allowed.fieldVersions };
+  const counted = allowed.kind === 'edit' ? allowed.counted : undefined;
+  const mayCount =
+    counted && (await accepts([{ document: { ...content, ...counted.content, deleted: false }, former }]));
+  return { ...arrival, former, marks: mayCount ? counted.fieldVersions : allowed.fieldVersions };
 }
 
 /** The base of an edit, under the revision of its parent. */

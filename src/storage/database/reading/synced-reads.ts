@@ -5,6 +5,7 @@
 
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import { parseHlcStampAuthor } from '../../../core/document/hlc-stamp.ts';
+import { withoutDeletedCounts } from '../../../core/document/merge/deleted-counts.ts';
 import { buildSyncedDocument, removedSyncedDocument, type SyncedDocument } from '../../../core/sync/synced-document.ts';
 import {
   configuredBranchCutoffOf,
@@ -37,7 +38,7 @@ export function readDocumentForDeviceSync(
       user: author?.user,
       ms: stamp?.ms,
       madeMs: tellsTimes && author?.isArrivalTime === false ? stamp?.ms : undefined,
-      marks: fieldVersionsOfRevision(context, id, rev),
+      marks: withoutDeletedCounts(fieldVersionsOfRevision(context, id, rev)),
     };
   };
   return buildSyncedDocument(id, head.graph, versionOf, generations, configuredBranchCutoffOf(context, head.graph));

@@ -1,0 +1,129 @@
+/** A deletion meets an edit that was made at the same time, on devices and at a node. */
+
+import { describe, expect, it } from 'vitest';
+import {
+  type Card,
+  type Cards,
+  fields,
+  noNetwork,
+  pullsOnly,
+  RuledWorld,
+  shownBy,
+  soon,
+  strategies,
+  vote,
+} from './ruled-world.ts';
+
+const world = new RuledWorld();
+const latest = { ...fields, _deleted: 'latest' } as const;
+const dayMs = 86_400_000;
+
+type Person = Awaited<ReturnType<typeof world.person>>;
+
+const removeCard = async (cards: Pick<Cards, 'get' | 'remove'>) => cards.remove((await cards.get('a'))!);
+const remove = (person: Person) => person.tab(noNetwork, removeCard);
+
+async function syncAll(...people: Person[]) {
+  for (const person of people) expect(await person.sync()).toEqual([]);
+}
+
+async function expectEverywhere(shows: (card: Card) => Promise<void>, people: Person[], card: Card) {
+  await shows(card);
+  await syncAll(...people);
+  await shows(card);
+  for (const person of people) expect(await person.shown()).toEqual(card);
+}
+
+describe.each(strategies)('in a %s database', (strategy) => {
+  it.each(['deletion', 'edit'])('a card that stays keeps all its counts, if the %s arrives first', async (first) => {
+    const { name, remote, shows } = await world.board({ strategy, fields }, { votes: 3, labels: ['old'] });
+    const ben = await world.person(name);
+    await remote.patch('a', { increment: { votes: 10 } });
+    const ann = await world.person(name);
+    await ben.edit(vote);
+    await ann.edit((card) => ({ ...vote(card), labels: ['red'] }));
+    world.letTimePass();
+    await remove(ann);
+    await syncAll(...(first === 'edit' ? [ben, ann] : [ann, ben]));
+    await expectEverywhere(shows, [ann, ben], { votes: 15, labels: ['red'] });
+  });
+
+  describe.each(['deletion', 'edit'])('under `_deleted: latest`, if the %s arrives first,', (first) => {
+    it.each(['deletion', 'edit'])('the later %s wins', async (later) => {
+      const { name, shows } = await world.board({ strategy, fields: latest }, { votes: 0, col: 'todo' });
+      const [ben, cleo] = [await world.person(name, { errorMs: dayMs }), await world.person(name, { errorMs: -dayMs })];
+      const steps = [() => ben.edit(() => ({ col: 'done' })), () => cleo.edit(vote).then(() => remove(cleo))];
+      for (const step of later === 'edit' ? steps.reverse() : steps) {
+        await step();
+        world.letTimePass();
+      }
+      await syncAll(...(first === 'edit' ? [ben, cleo] : [cleo, ben]));
+      await expectEverywhere(shows, [ben, cleo], later === 'edit' ? { votes: 1, col: 'done' } : {});
+    });
+  });
+
+  it('counts a vote that had lost to a deletion, once a later edit brings the card back', async () => {
+    const { name, remote, shows } = await world.board({ strategy, fields: latest }, { votes: 0 });
+    const [ann, ben] = [await world.person(name), await world.person(name)];
+    for (const step of [() => ann.edit(vote), () => removeCard(remote), () => ben.edit(vote)]) {
+      await step();
+      world.letTimePass();
+    }
+    await syncAll(ann);
+    await shows({});
+    await syncAll(ben);
+    await expectEverywhere(shows, [ann, ben], { votes: 2 });
+  });
+});
+
+const settings = { strategy: 'multi-leader', fields: latest } as const;
+
+it('keeps its own later deletion on a device that pulls the earlier edit', async () => {
+  const { name, remote, shows } = await world.board(settings, { col: 'todo' });
+  const cleo = await world.person(name);
+  await remote.patch('a', { set: { col: 'done' } });
+  await remote.put({ _id: 'b' });
+  world.letTimePass();
+  await remove(cleo);
+  await cleo.tab(pullsOnly, async (cards) => {
+    await expect.poll(() => cards.get('b'), soon).toBeDefined();
+    expect(await shownBy(cards)).toEqual({});
+  });
+  await syncAll(cleo);
+  await shows({});
+});
+
+it('is not undone by an upgrade', async () => {
+  const { name, remote, shows } = await world.board({ ...settings, fields }, { votes: 1 });
+  const ann = await world.person(name, { upgrade: (card) => ({ col: 'todo', ...card }) });
+  await ann.tab(noNetwork, async (cards) => cards.put((await cards.get('a'))!));
+  await removeCard(remote);
+  await syncAll(ann);
+  await expectEverywhere(shows, [ann], {});
+});
+
+it('deletes no card when the rule is set later', async () => {
+  const { name, remote, shows } = await world.board({ ...settings, fields }, { votes: 0 });
+  const ben = await world.person(name);
+  await ben.edit(vote);
+  world.letTimePass();
+  await removeCard(remote);
+  await syncAll(ben);
+  await world.configure(name, { fields: latest });
+  await expectEverywhere(shows, [ben], { votes: 1 });
+});
+
+it.each(['deletion', 'edit'])('keeps the card if the %s has no time, as from PouchDB', async (timeless) => {
+  const { name, remote, shows } = await world.board(settings, { col: 'todo' });
+  const [person, { _rev }] = [await world.person(name), (await remote.get('a'))!];
+  const made = timeless === 'edit' ? { col: 'done' } : { _deleted: true };
+  const docs = [{ _id: 'a', _revisions: { start: 2, ids: ['b'.repeat(32), _rev.slice(2)] }, ...made }];
+  const init = { method: 'POST', headers: { 'content-type': 'application/json' } };
+  if (timeless === 'deletion') await person.edit(() => ({ col: 'done' }));
+  world.letTimePass();
+  await world.fetch(`/${name}/_bulk_docs`, { ...init, body: JSON.stringify({ docs, new_edits: false }) });
+  world.letTimePass();
+  if (timeless === 'edit') await remove(person);
+  await syncAll(person);
+  await expectEverywhere(shows, [person], { col: 'done' });
+});
