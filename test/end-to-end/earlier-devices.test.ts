@@ -113,3 +113,26 @@ describe.each([{}, { resolver: 'merge' }, { fields: { '*': 'latest' } }] as cons
     );
   },
 );
+
+it.for([
+  ['edits', {}],
+  ['deletes', { votes: 1 }],
+] as const)(
+  'a device of 0.5.0 that %s agrees with a new one under `_deleted: latest`',
+  async ([does, end], context) => {
+    const path = releasedLibrary('0.5.0', 'device');
+    if (path === undefined)
+      return context.skip('git has no history back to that release here: "git fetch --unshallow" brings it');
+    const open: typeof openDevice = (await import(pathToFileURL(path).href)).openDevice;
+    const { name, shows } = await world.board({ fields: { ...fields, _deleted: 'latest' } }, { votes: 0 });
+    const people = [await world.person(name, { open }), await world.person(name)];
+    const [editor, deleter] = does === 'edits' ? people : people.toReversed();
+    await editor!.edit(vote);
+    world.letTimePass();
+    // The deletion of such a device has no time.
+    await deleter!.tab(noNetwork, async (cards) => cards.remove((await cards.get('a'))!));
+    for (const person of people) expect(await person.sync()).toEqual([]);
+    await shows(end);
+    for (const person of people) expect(await person.sync().then(person.shown)).toEqual(end);
+  },
+);
