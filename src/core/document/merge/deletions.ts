@@ -47,12 +47,12 @@ import {
 import { isUnverifiedWrite } from './unverified-writes.ts';
 import { joinWriteTimes, latestWriteTime } from './write-times.ts';
 
-export interface Deletion {
+interface VersionedDeletion {
   readonly parents: readonly RevisionId[];
   readonly vector: FieldVersions;
 }
 
-export interface Tombstone extends Deletion {
+export interface Tombstone extends VersionedDeletion {
   readonly leaf: ResolvableLeaf;
 }
 
@@ -182,7 +182,7 @@ function deletionsOfMergedSides(
 /** The number of a side's writes that keep the document alive beside these deletions. */
 export function countOutlivingWrites(
   side: FieldVersions,
-  deletions: readonly Deletion[],
+  deletions: readonly VersionedDeletion[],
   history: DocumentHistoryReader,
 ): number {
   return personalWritesOf(side).filter(createOutlivesPredicate(deletions, side, history)).length;
@@ -208,7 +208,7 @@ function personalWritesOf(side: FieldVersions): PersonalWrite[] {
 }
 
 function createOutlivesPredicate(
-  deletions: readonly Deletion[],
+  deletions: readonly VersionedDeletion[],
   side: FieldVersions,
   history: DocumentHistoryReader,
 ): (write: PersonalWrite) => boolean {
@@ -224,7 +224,7 @@ function createOutlivesPredicate(
 
 /** Version vectors keep only the latest writes. The ancestors of the deletions tell of the others. */
 function createHasSeenPredicate(
-  deletions: readonly Deletion[],
+  deletions: readonly VersionedDeletion[],
   { digest, graph }: DocumentHistoryReader,
 ): (write: PersonalWrite) => boolean {
   const vectors = deletions.flatMap(({ vector }) => listNestedVersionVectors(vector));
