@@ -9,7 +9,6 @@
  */
 
 import type { Id } from '../client/client.ts';
-import type { DocumentDraft } from '../device/database/draft.ts';
 import type { DeviceDatabase, Draft } from '../device/ports/device-types.ts';
 import { type DataSource, scopeOf } from './data-source.ts';
 
@@ -105,8 +104,9 @@ class HeldDraft<Body extends object> {
 
   async #open(database: DraftDatabase<Body>): Promise<void> {
     const checkPerson = personCheckOf(database);
-    const draft = database.draft(this.#id);
-    await ((draft as DocumentDraft<Body>).opened ?? draft.ready).catch(async (error) => {
+    // `opened` is no part of the public type. Unlike `ready`, it does not wait for a first sync.
+    const draft: Draft<Body> & { readonly opened?: Promise<void> } = database.draft(this.#id);
+    await (draft.opened ?? draft.ready).catch(async (error) => {
       await draft.close();
       throw error;
     });
