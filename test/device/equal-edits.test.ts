@@ -78,7 +78,7 @@ async function withUnjoinedSides() {
   await world.post('/notes/_bulk_docs', { new_edits: false, docs });
   const ann = world.phone('notes');
   await ann.notes.synced();
-  return { values, ann };
+  return { values, ann, world };
 }
 
 it('shows no conflict between equal sides of other people, and an edit follows both', async () => {
@@ -96,6 +96,19 @@ it('deletes only the side that a program names, if that is not the shown one', a
   await ann.notes.remove({ _id: 'job', _rev: '2-a' });
   await ann.notes.sent();
   expect(await values()).toEqual([1]);
+});
+
+it('deletes equal and other sides with a row that shows its conflict', async () => {
+  const { values, ann, world } = await withUnjoinedSides();
+  await world.post('/notes/_bulk_docs', {
+    new_edits: false,
+    docs: [{ _id: 'job', n: 2, _revisions: { start: 2, ids: ['0', 'o'] } }],
+  });
+  const firstRow = async () => (await ann.notes.find({ conflicts: true }).page()).documents[0]!;
+  await expect.poll(firstRow).toMatchObject({ _conflicts: ['2-0'] });
+  await ann.notes.remove(await firstRow());
+  await ann.notes.sent();
+  expect(await values()).toEqual([]);
 });
 
 it.each(['Ann', 'plain HTTP'])('does not bring equal sides back that were deleted by %s', async (deleter) => {

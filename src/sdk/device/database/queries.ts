@@ -129,5 +129,6 @@ function documentOf<Body>(
   { entry }: DeviceQueryRow,
   query?: Query<Body>,
 ): Doc<Body> {
-  return readDeviceDocument(database, entry, { conflicts: query?.conflicts ?? false })!;
+  // A row stands for its document, also if it shows conflicts. So `remove` deletes all its sides.
+  return database.sideReads.noteWhole(readDeviceDocument(database, entry, { conflicts: query?.conflicts ?? false })!);
 }
