@@ -67,6 +67,16 @@ describe.each([
       await nodes.untilCard(name, { votes: 13 });
     });
 
+  for (const later of ['edit', 'deletion'])
+    law(`under \`_deleted: latest\`, the later ${later} wins on all nodes after a partition`, async () => {
+      const name = await create({ votes: 3 }, { fields: { ...fields, _deleted: 'latest' } });
+      const [edit, deletion] = [{ votes: 4 }, { _deleted: true }];
+      const [first, second] = later === 'edit' ? [deletion, edit] : [edit, deletion];
+      (await meet(name, first, second)).heal();
+      await world.time.wait(10_000);
+      await nodes.untilAll((host) => nodes.sidesAt(host, name), later === 'edit' ? [edit] : []);
+    });
+
   law('equal increments count twice, sets join, and the later value stays, also in nested fields', async () => {
     const name = await create({ votes: 10, poll: { yes: 0 }, labels: ['old', 'kept'], due: 'never' });
     const first = { votes: 11, poll: { yes: 1 }, labels: ['kept', 'red'], due: 'monday' };
