@@ -1,6 +1,6 @@
 /** The page of the hooks' tests: a device, components in StrictMode, and counts of what the hooks hold open. */
 
-import React, { type ReactNode, StrictMode, useEffect } from 'react';
+import React, { Activity, type ReactNode, StrictMode, useEffect } from 'react';
 import { flushSync } from 'react-dom';
 import { createRoot, hydrateRoot } from 'react-dom/client';
 import { connect } from '../../src/sdk/client/client.ts';
@@ -87,9 +87,22 @@ function Probe({ name, use }: { name: string; use: (all: typeof hooks) => unknow
   return null;
 }
 
+type Uses = Record<string, (all: typeof hooks) => unknown>;
+
+const probesOf = (uses: Uses) => Object.entries(uses).map(([name, use]) => <Probe key={name} name={name} use={use} />);
+
 /** Mounts a component for each function, which calls hooks. */
-export function probe(uses: Record<string, (all: typeof hooks) => unknown>): void {
-  render(Object.entries(uses).map(([name, use]) => <Probe key={name} name={name} use={use} />));
+export function probe(uses: Uses): void {
+  render(probesOf(uses));
+}
+
+export function probeInActivity(mode: 'hidden' | 'visible', inside: Uses, outside: Uses): void {
+  render(
+    <>
+      {probesOf(outside)}
+      <Activity mode={mode}>{probesOf(inside)}</Activity>
+    </>,
+  );
 }
 
 function Title({ first, id, name }: { first: Row | undefined; id: string; name: string }) {

@@ -41,28 +41,45 @@ export function useScope(source: DataSource): string {
  * Holds something open while the component is mounted with these `terms`, and gives the value that it showed last. A server, and the
  * first render with other terms, get `initial`.
  * @param open its signal says when to close
+ * @param whileHidden React's `Activity` keeps the state of a hidden component, which may be bound to the value
  */
 export function useResource<Value>(
   terms: unknown,
   initial: Value,
   open: (show: (value: Value) => void, signal: AbortSignal) => void,
+  whileHidden: 'close' | 'keep' = 'close',
 ): Value {
   // biome-ignore lint/correctness/useExhaustiveDependencies: the terms stand for all arguments, which may be new in each render.
   const store = React.useMemo(() => {
     let value = initial;
-    const subscribe: Subscribe = (listener) => {
-      const stop = new AbortController();
-      open((next) => {
-        if (stop.signal.aborted) return;
-        value = next;
-        listener();
-      }, stop.signal);
+    let stop: AbortController | undefined;
+    const holders = new Set<() => void>();
+    const hold: Subscribe = (listener) => {
+      holders.add(listener);
       return () => {
+        holders.delete(listener);
+        if (holders.size > 0) return;
         value = initial;
-        stop.abort();
+        stop?.abort();
+        stop = undefined;
       };
     };
-    return { initial, subscribe, read: () => value };
+    const subscribe: Subscribe = (listener) => {
+      const release = hold(listener);
+      if (stop) return release;
+      stop = new AbortController();
+      const { signal } = stop;
+      open((next) => {
+        if (signal.aborted) return;
+        value = next;
+        for (const holder of holders) holder();
+      }, signal);
+      return release;
+    };
+    return { hold, initial, subscribe, read: () => value };
   }, [JSON.stringify(terms)]);
+  // Hiding ends all effects but insertion effects. A React without `Activity` may skip their cleanup.
+  const useLastingEffect = Reflect.has(React, 'Activity') ? React.useInsertionEffect : React.useEffect;
+  useLastingEffect(() => (whileHidden === 'keep' ? store.hold(() => {}) : undefined), [store]);
   return useStore(store.subscribe, store.read, store.initial);
 }

@@ -32,13 +32,17 @@ export function useSharedText<Body extends object>(
   useEffect(() => {
     latest.current = options;
   });
-  // Functions are no part of the terms, so new ones do not open the text again.
-  return useResource<LiveText>([useScope(database), id, options], {}, (show, signal) => {
+  const open = (show: (value: LiveText) => void, signal: AbortSignal) => {
     const held = id === undefined ? undefined : heldDraftOf(database, id);
     const textOptions = {
       ...options,
       author: () => latest.current.author?.() ?? (database as DataSource).user ?? '',
       onVersion: () => latest.current.onVersion?.(),
+      onOutdated() {
+        shown = {};
+        update();
+        latest.current.onOutdated?.();
+      },
     };
     let shown: LiveText = {};
     let failure: Error | undefined;
@@ -63,5 +67,7 @@ export function useSharedText<Body extends object>(
         (error) => (failure = error),
       )
       .then(update);
-  });
+  };
+  // Functions are no part of the terms, so new ones do not open the text again.
+  return useResource([useScope(database), id, options], {}, open, 'keep');
 }
