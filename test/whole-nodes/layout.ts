@@ -37,7 +37,8 @@ export function drawReplication(random: SeededRandom): Replication {
   switch (strategy) {
     case 'single-leader': {
       const ack = random.pick(['semi-sync', 'semi-sync', 'sync', 'async']);
-      return { strategy, resolver: random.pick(['keep', 'keep', 'last-write-wins']), ack };
+      const resolver = random.pick(['keep', 'keep', 'merge', 'text', 'last-write-wins', 'last-write-wins']);
+      return { strategy, resolver, ack };
     }
     case 'multi-leader':
       return { strategy, resolver: random.pick(['keep', 'merge', 'text', 'last-write-wins']) };
