@@ -2,11 +2,12 @@
 
 import { describe, expect, it } from 'vitest';
 import type { Database } from '../../src/sdk/client/client.ts';
-import type { Settings } from '../../src/sdk/device/device.ts';
+import { memoryStorage, type Settings } from '../../src/sdk/device/device.ts';
 import {
   type Card,
   type Cards,
   editCard,
+  type Line,
   noNetwork,
   pullsOnly,
   RuledWorld,
@@ -14,6 +15,7 @@ import {
   soon,
   strategies,
 } from './ruled-world.ts';
+import { DeviceWorld, password } from './world.ts';
 
 const world = new RuledWorld();
 const fields = { votes: 'counter', '*': 'latest' } as const;
@@ -106,17 +108,26 @@ describe.each(databases)('under %j', (settings) => {
     await expect.poll(() => withoutTime(remote), soon).toEqual({ title: 'EUR', col: 'light', votes: 10, updatedAt: 0 });
   });
 
-  it('a default that waits to be sent brings back nothing that was created and deleted meanwhile', async () => {
-    const { name, remote } = await world.emptyBoard(settings);
-    const ben = await world.person(name);
-    await ben.tab(pullsOnly, async (cards) => {
-      await seed(cards);
-      await expect.poll(() => cards.sync.reason, soon).toBeDefined();
-    });
-    await remote.remove(await remote.put(defaults));
-    expect(await ben.sync()).toEqual([]);
-    expect(await remote.get('a')).toBeUndefined();
-  });
+  it.each(['before', 'while'])(
+    'a default brings back nothing that was created and deleted %s it was sent',
+    async (when) => {
+      const { name, remote } = await world.emptyBoard(settings);
+      const ben = await world.person(name);
+      let used: Promise<unknown> | undefined;
+      const overtaken: Line = async (url, send) => {
+        if (!url.endsWith('/_bulk_docs')) return send();
+        used ??= remote.put(defaults).then((written) => remote.remove(written));
+        await used;
+        return when === 'while' ? send() : noNetwork(url, send);
+      };
+      await ben.tab(overtaken, async (cards) => {
+        await seed(cards);
+        await expect.poll(() => used, soon).toBeDefined();
+      });
+      expect(await ben.sync()).toEqual([]);
+      expect(await remote.get('a')).toBeUndefined();
+    },
+  );
 
   it.each([0, 3])('a document that a new device creates offline, with %i edits, loses visibly', async (edits) => {
     const { ben, remote } = await household();
@@ -155,4 +166,33 @@ it('sends the files of a default, and refuses one that could not be the same on 
     await expect(cards.seed({ _id: 'b' } as never)).rejects.toThrow('an array');
   });
   expect(await (await remote.attachment('a', 'logo'))?.text()).toBe('hello');
+});
+
+describe('at a sign-in', () => {
+  const cluster = new DeviceWorld(1);
+
+  it.each([false, true])(
+    "what nobody has created replaces none of the person's values; synced before: %s",
+    async (hasSynced) => {
+      const { name, remote } = await cluster.database({ fields: { '*': 'latest' } });
+      await remote.bulk(['created', 'seeded'].map((_id) => ({ _id, title: 'CHF' })));
+      await remote.remove(await remote.put({ _id: 'sample' }));
+      const storage = memoryStorage();
+      if (hasSynced) await cluster.phone('ann', name, { storage }).notes.synced();
+      const { device, notes } = cluster.phone(undefined, name, { storage });
+      await notes.put({ _id: 'created', title: 'EUR' });
+      await notes.seed(['seeded', 'sample', 'free'].map((_id) => ({ _id, title: 'EUR' })));
+      await device.signIn('ann', password);
+      await notes.synced();
+      const all = await Promise.all(
+        ['created', 'seeded', 'sample', 'free'].map((id) => remote.get(id, { conflicts: true })),
+      );
+      expect(all.map((note) => [note?.title, note?._conflicts?.length])).toEqual([
+        ['CHF', 1],
+        ['CHF', undefined],
+        [undefined, undefined],
+        ['EUR', undefined],
+      ]);
+    },
+  );
 });

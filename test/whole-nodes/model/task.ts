@@ -4,6 +4,7 @@
  *
  * 1. A live leaf shows the state that a certain turn wrote, unless a later turn has read that state.
  * 2. No live leaf is a revision that a certain turn has replaced.
+ * 3. A default is no side of a conflict.
  */
 
 import { BrokenPromise, type Excuse } from './broken-promise.ts';
@@ -18,6 +19,8 @@ export interface Turn {
 
 /** @param turns in their order @param live the live leaves of the task @returns the excuses that the task needs */
 export function judgeTask(documents: Documents, turns: readonly Turn[], live: readonly Revision[]): Excuse[] {
+  if (live.length > 1 && live.some(({ state }) => state === 'default'))
+    throw new BrokenPromise('deleted revisions stay deleted', `a default stands in ${JSON.stringify(live)}`);
   const possible = turns.filter(({ write }) => write.outcome !== 'refused');
   return possible.flatMap((turn, place) => {
     const { state, write } = turn;

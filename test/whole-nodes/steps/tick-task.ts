@@ -1,4 +1,7 @@
-/** Anna and Ben tick, untick, delete and create one task, with clients and on devices. Ben is often offline for the last turns. */
+/**
+ * Anna and Ben tick, untick, delete and create one task, with clients and on devices. Ben is often offline for the last turns.
+ * The app on a device may seed the task at each start.
+ */
 
 import type { SeededRandom } from '../../../simulation/random.ts';
 import { deviceOf } from '../devices.ts';
@@ -29,6 +32,10 @@ async function takeTurn(
   const device =
     world.offline.has(person) || random.chance(0.5) ? deviceOf(world, random, person, database) : undefined;
   const calls = device?.replica ?? clientOf(world, random, person).tercet.database(name);
+  if (device && random.chance(0.4)) {
+    world.say(`${device.who} seeds ${name}/${_id}`);
+    await device.replica.seed([{ _id, state: 'default', app: random.between(1, 2) }]);
+  }
   const read = (await orError(calls.get(_id) as Promise<Revision | undefined>)) ?? { _id };
   if (read instanceof Error) return undefined;
   const state = drawState(random, read);

@@ -7,14 +7,11 @@
  * thousand devices need not send the same merge.
  */
 
-import { purgeLeafRevisions } from '../../../core/document/graph/graph-trimming.ts';
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import { isLeafRevision } from '../../../core/document/graph/revision-graph.ts';
-import { derivedTombstoneIdOf } from '../../../core/document/graph/tree-projection.ts';
 import type { MultiParentRevision } from '../../../core/document/merge/conflict-resolution.ts';
 import { decodeFieldVersions } from '../../../core/document/merge/field-versions.ts';
 import { mergeConflictingLeaves } from '../../../core/document/merge/merge-leaves.ts';
-import { isDefaultRevision, supersededDefaultsAmong } from '../../../core/document/merge/yielding-roots.ts';
 import { hasSameContent } from '../../../core/document/same-content.ts';
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import { contextOfDocument } from './document-context.ts';
@@ -25,27 +22,20 @@ import {
   deviceEntryLiveLeaves,
   findRevisionInDeviceEntry,
   liveLeavesKeyOf,
-  replaceDeviceEntryGraph,
 } from './document-entry.ts';
-import { addUnsentMerge, addUnsentRevision } from './edits.ts';
+import { addUnsentMerge, endSide } from './edits.ts';
 import { joinOwnEqualSides } from './equal-sides.ts';
 import { deviceHistoryReaderOf, toResolvableLeaf } from './history-reader.ts';
+import { withoutLateDefaults } from './late-defaults.ts';
 
 export function resolveDeviceConflict(given: DeviceDocumentEntry, ofDatabase: DeviceWriteContext): DeviceDocumentEntry {
   // The pull of a shared text needs no Yjs while there is nothing to merge.
   const hasRivals = given.sides > 1 || given.versions.some(({ endsAll }) => endsAll);
   const context = hasRivals ? contextOfDocument(ofDatabase, given) : ofDatabase;
-  const entry = withoutLateDefault(given);
-  const { digest, rule, rules } = context;
-  const end = (before: DeviceDocumentEntry, side: RevisionId) => {
-    const tombstone = { parents: [side], deleted: true, body: '{}' };
-    return addUnsentRevision(before, derivedTombstoneIdOf(side, digest), tombstone, context, {});
-  };
+  const entry = withoutLateDefaults(given, context);
+  const { rule, rules } = context;
+  if (!rule) return joinOwnEqualSides(entry, context);
   const sides = deviceEntryLiveLeaves(entry);
-  if (!rule) {
-    const defaults = sides.some(({ isOwn }) => isOwn) ? supersededDefaultsAmong(sides.map(({ rev }) => rev)) : [];
-    return joinOwnEqualSides(defaults.reduce(end, entry), context);
-  }
   // Where nodes merge nothing, only this device can end a late merge of the sides that it has deleted.
   const deletions = entry.versions.filter(({ endsAll, isOwn }) => endsAll && isOwn && sides.length > 0);
   const isConcerned = entry.isParty || [...sides, ...deletions].some(({ isOwn }) => isOwn);
@@ -59,6 +49,7 @@ export function resolveDeviceConflict(given: DeviceDocumentEntry, ofDatabase: De
   const tombstones = deletions
     .filter(({ rev }) => isLeafRevision(history.graph, rev))
     .map((deletion) => ({ ...toResolvableLeaf(deletion), deleted: true }));
+  const end = (before: DeviceDocumentEntry, side: RevisionId) => endSide(before, side, context);
   const add = (before: DeviceDocumentEntry, merge: MultiParentRevision) => addUnsentMerge(before, merge, context);
   for (const some of rule === 'merge' || sides.length < 2 ? [sides] : rule.candidateSideSetsToMerge(sides)) {
     const resolution = mergeConflictingLeaves({
@@ -73,16 +64,6 @@ export function resolveDeviceConflict(given: DeviceDocumentEntry, ofDatabase: De
     if (next !== entry) return resolveDeviceConflict(next, context);
   }
   return entry;
-}
-
-/** Somebody may have used the id of a default while that waited to be sent, and may have deleted the document since. */
-function withoutLateDefault(entry: DeviceDocumentEntry): DeviceDocumentEntry {
-  const unsent = entry.unsent?.filter(isDefaultRevision) ?? [];
-  if (unsent.length === 0) return entry;
-  const graph = parseRevisionHistory(entry.history);
-  const late = unsent.filter((revision) => isLeafRevision(graph, revision));
-  const isLate = late.length > 0 && late.length < graph.leaves.length;
-  return isLate ? replaceDeviceEntryGraph(entry, purgeLeafRevisions(graph, late)) : entry;
 }
 
 /**

@@ -9,6 +9,7 @@ import {
   type RevisionGraph,
   unionRevisionGraphs,
 } from '../../../core/document/graph/revision-graph.ts';
+import { derivedTombstoneIdOf } from '../../../core/document/graph/tree-projection.ts';
 import { canonicalJson } from '../../../core/document/json/canonical-json.ts';
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import type { MultiParentRevision } from '../../../core/document/merge/conflict-resolution.ts';
@@ -118,8 +119,17 @@ export function addUnsentMerge(
   return addUnsentRevision(entry, merge.revision, { ...merge, body: decodeUtf8(body) }, context, more);
 }
 
-/** Adds a revision that was made here. */
-export function addUnsentRevision(
+/** Ends a side that adds nothing to a better one. */
+export function endSide(
+  entry: DeviceDocumentEntry,
+  side: RevisionId,
+  context: DeviceWriteContext,
+): DeviceDocumentEntry {
+  const tombstone = { parents: [side], deleted: true, body: '{}' };
+  return addUnsentRevision(entry, derivedTombstoneIdOf(side, context.digest), tombstone, context, {});
+}
+
+function addUnsentRevision(
   entry: DeviceDocumentEntry,
   rev: RevisionId,
   made: DeviceEdit,
