@@ -4,8 +4,7 @@
  */
 
 import type { JsonObject } from '../json/json-values.ts';
-import type { TextMergeFunctions } from '../text/text-merge-rule.ts';
-import type { ResolvableLeaf } from './conflict-resolution.ts';
+import type { ResolvableLeaf, TextMergeRule } from './conflict-resolution.ts';
 import { parseRevisionBody } from './field-versions.ts';
 import type { DocumentHistoryReader } from './traced-field-versions.ts';
 
@@ -15,7 +14,7 @@ import type { DocumentHistoryReader } from './traced-field-versions.ts';
  * @param bodies those of the leaves
  */
 export function planTextFieldMerge(
-  rule: TextMergeFunctions,
+  rule: TextMergeRule,
   leaves: readonly ResolvableLeaf[],
   bodies: readonly JsonObject[],
   { contentOf, digest, graph, isSynthetic }: DocumentHistoryReader,
@@ -29,12 +28,9 @@ export function planTextFieldMerge(
   return () => {
     // Nodes may write the same text with its edits in other bytes, when their releases of Yjs differ.
     if (own.every((fields) => rule.haveSameTextAndEdits(fields, own[0]!))) return own.map(() => own[0]!);
-    const text = rule.mergeTextFields(
-      own,
-      { ...ancestry, areApart: isSynthetic },
-      digest,
-      isSynthetic ? [] : revisions,
-    );
+    const trusted = rule.isOfDocument && !isSynthetic ? rule.withoutAbsorbedAncestors(own, ancestry) : ancestry;
+    if (trusted === undefined) return own;
+    const text = rule.mergeTextFields(own, { ...trusted, areApart: isSynthetic }, digest, isSynthetic ? [] : revisions);
     return text === 'conflict' ? own : own.map(() => text);
   };
 }

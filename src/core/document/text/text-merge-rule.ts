@@ -6,6 +6,7 @@
 import type { JsonObject } from '../json/json-values.ts';
 import { parseStoredJson } from '../json/stored-json.ts';
 import type { ConflictResolverName, FieldMergeRule } from '../merge/conflict-resolution.ts';
+import { withoutAbsorbedAncestors } from './absorbed-ancestors.ts';
 import { yjsStateForCopy } from './copied-state.ts';
 import { attachCrdtState } from './shared-text.ts';
 import { findTextMergeAncestry, leafSubsetsToTryMerging } from './text-ancestry.ts';
@@ -19,6 +20,7 @@ import {
 
 export const textMergeFunctions = {
   findTextMergeAncestry,
+  withoutAbsorbedAncestors,
   haveSameTextAndEdits,
   candidateSideSetsToMerge: leafSubsetsToTryMerging,
   isTextFieldMergeable,
