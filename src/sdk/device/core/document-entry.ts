@@ -39,6 +39,7 @@ import {
   type SyncedDocument,
   type SyncedRevision,
 } from '../../../core/sync/synced-document.ts';
+import type { OwnRevisions } from './own-revisions.ts';
 
 export interface DeviceDocumentVersion extends SyncedRevision {
   readonly isOwn?: boolean | undefined;
@@ -140,6 +141,7 @@ export interface DeviceWriteContext {
   readonly isTimed?: boolean | undefined;
   /** The runs of writes that this tab has begun. Without them, field versions remember fewer writes. */
   readonly runs?: FieldWriteIdAllocator | undefined;
+  readonly ownRevisions?: OwnRevisions | undefined;
   /** By id: the entries that the latest deleted documents had before. */
   readonly deleted?: ReadonlyMap<string, DeviceDocumentEntry>;
   /** The fields of a version in the shape in which the program shows them. */

@@ -229,7 +229,9 @@ function editOf(
   context: DeviceWriteContext,
 ): DeviceEdit | undefined {
   const stored = upgraded(entry.id, parent, context).body;
-  const seen = stored === saving.seen ? stored : seenWithOwnValues(entry, stored, saving, context);
+  const own = stored === saving.seen ? stored : seenWithOwnValues(entry, stored, saving, context);
+  const isAllOwn = own !== stored && context.ownRevisions?.continues(entry, { base: saving.rev, rev: parent.rev });
+  const seen = isAllOwn ? seenWithOverwrittenValues(stored, { ...saving, seen: own }, context) : own;
   const body = mergedInto(stored, { seen, wanted: saving.wanted }, context);
   if (body === undefined) return undefined;
   return { parents: [parent.rev], body, attachments: parent.attachments, draft: saving.step?.[0] };

@@ -37,6 +37,7 @@ export function applyOwnEdit(
   const overwritten = parents.length === 1 ? findOverwrittenSides(entry, parent, changes, context) : [];
   const ends = deleted ? parents.slice(1) : overwritten;
   const made = applyDeviceEdit(entry, { ...edit, parents: [...parents, ...overwritten] }, context);
+  context.ownRevisions?.add(stored, { parent: stored.sides > 0 ? given.parents[0] : undefined, rev: made.rev });
   const writes = new Map(entry.ownWrites);
   for (const [path, ...values] of changes.slice(-ownWritesMax)) {
     const [before, after] = values.map((value) => hashOfFieldValue(value, context)) as [string, string];

@@ -1,13 +1,15 @@
 /**
  * Finds out what a call of `save` means, for `DeviceReplica`. A program may call it again and again with the document that it once
- * showed, and several parts of a page may hold that document. Each save goes on from the one before it, as those of a draft do:
+ * showed. Each save goes on from the one before it, as those of a draft do:
  *
- *     seen {title: A, votes: 1}     save {title: B}     save {votes: 2}     save {title: C, votes: 1}     save {title: A}
- *                                   A → B               1 → 2               B → C, and the vote stays     C → A
+ *     seen {title: A, votes: 1}     save {title: B}     save {votes: 2}     save {title: A, votes: 1}       save {votes: 1}
+ *                                   A → B               1 → 2               B → A, and the vote stays       2 → 1
  *
- * 1. A save changes the named fields that differ from the revision that was read, even if the program has changed its `seen`.
- * 2. Each read has its own saves. A copy goes on with the latest saves from its revision.
- * 3. A value as it was read takes back an earlier save only if that one named all that this one names, and changed all that is new in it.
+ * 1. A field gets the value that the last save names. Its change counts from the revision that was read, even if the program has
+ *    changed its `seen`.
+ * 2. A counter that is named as it was read keeps its count, if the save also names a field that the counting save did not. Such a save
+ *    comes from another form, which only repeats the number that it has read.
+ * 3. Each read has its own saves. A copy goes on with the latest saves from its revision.
  *
  * The memory ends with the tab, like the document that the program holds.
  */
@@ -33,68 +35,85 @@ export interface SaveCall extends DraftSave {
   readonly reader: object | undefined;
 }
 
-/** One call: the fields that it named, and the JSON of the values that it changed, by their paths. */
-interface GivenFields {
-  readonly named: readonly string[];
-  readonly values: ReadonlyMap<string, string | undefined>;
-}
-
-export interface RememberedSave extends EarlierSave, Pick<SaveCall, 'reader' | 'rev' | 'wanted'> {
-  /** The last call that changed each path. */
-  readonly calls: ReadonlyMap<string, GivenFields>;
+interface RememberedSave extends EarlierSave, Pick<SaveCall, 'wanted'> {
+  /** By path: the fields that were named by the last save that gave it another value than the one that was read. */
+  readonly namedWith: ReadonlyMap<string, readonly string[]>;
   /** The paths that a refusal of `version` takes away. Undefined if it takes other edits away too. */
   readonly unsentPaths: readonly string[] | undefined;
 }
 
-/** For each document. */
-const rememberedMax = 8;
+interface SavesOfRead extends Pick<SaveCall, 'rev'> {
+  hasReader?: boolean;
+  /** The latest first. */
+  saves: readonly RememberedSave[];
+}
 
-/** @param remembered the latest first */
+/** For each document. Only a copy needs this list to find its saves. */
+const recentReadsMax = 8;
+
+/** Rule 3. */
+export class SaveMemory {
+  readonly #byReader = new WeakMap<object, SavesOfRead>();
+  readonly #recentById = new Map<string, readonly SavesOfRead[]>();
+
+  find({ id, reader, rev }: SaveCall): SavesOfRead | undefined {
+    const isSameRead = (each: SavesOfRead) => each.rev === rev && !(reader && each.hasReader);
+    return (reader && this.#byReader.get(reader)) ?? this.#recentById.get(id)?.find(isSameRead);
+  }
+
+  remember(saving: SaveCall, saves: readonly RememberedSave[]): void {
+    const { id, reader, rev } = saving;
+    const read = Object.assign(this.find(saving) ?? { rev }, { saves }, reader && { hasReader: true });
+    if (reader) this.#byReader.set(reader, read);
+    const others = this.#recentById.get(id)?.filter((each) => each !== read) ?? [];
+    this.#recentById.set(id, [read, ...others].slice(0, recentReadsMax));
+  }
+}
+
+/** The caller gives `remembered` to the memory once the entry is stored. */
 export function applySaveCall(
   entry: DeviceDocumentEntry,
   saving: SaveCall,
-  remembered: readonly RememberedSave[],
+  memory: SaveMemory,
   context: DeviceWriteContext,
 ) {
   const { named, rev } = saving;
-  const { earlier, own, reader } = savesOfRead(entry, saving, remembered);
-  const [latest] = own;
+  const saves = (rev || entry.sides > 0 ? memory.find(saving)?.saves : undefined) ?? [];
+  const [latest] = saves;
+  const earlier = saves.find((each) => stillCounts(entry, each));
   const known = latest?.first ?? bodyThatWasRead(entry, saving, context);
   const first = known ?? saving.seen;
-  const seen = earlier?.wanted ?? first;
   const given = withNamedFields(first, saving.wanted, named);
-  const call = { named, values: changedValues(first, given) };
-  const wanted = earlier ? addToEarlierSave(earlier, call, saving, context) : given;
+  const changed = changedPaths(first, given);
+  const isKeptCounter = (path: string, save: RememberedSave | undefined) =>
+    fieldRuleAtPath(path, context) === 'counter' &&
+    !changed.includes(path) &&
+    named.some((name) => !save?.namedWith.get(path)?.includes(name));
+
+  const seen = earlier?.wanted ?? first;
+  const kept = changedPaths(first, seen).filter((path) => isKeptCounter(path, earlier));
+  const wanted = withFieldsOf(withNamedFields(seen, given, named), seen, new Set(kept));
   // Without the revision, nobody can tell whether the program has changed `seen`, or somebody else the document.
   const isClash = !known && given === first && differsFromPresent(entry, given, saving, context);
-
-  const before = latest ? withoutCorrectedRefusal(entry, latest, call) : entry;
+  const writes = (path: string) => named.includes(fieldNamesOfPath(path)[0]!) && !isKeptCounter(path, latest);
+  const before = latest?.unsentPaths?.every(writes) ? withoutRefusalOf(entry, latest) : entry;
   const saved = applyDraftSaveToDeviceEntry(before, { ...saving, seen, wanted, earlier, isClash }, context);
   const { version } = saved;
-  if (!version) return { ...saved, remembered };
+  if (!version) return { ...saved, remembered: undefined };
 
   const pathsBefore = unsentPathsOf(entry, earlier);
-  const unsentPaths = pathsBefore && [...new Set([...pathsBefore, ...changedValues(seen, wanted).keys()])];
-  const calls = new Map(earlier?.calls);
-  for (const path of call.values.keys()) calls.set(path, call);
+  const unsentPaths = pathsBefore && [...new Set([...pathsBefore, ...changedPaths(seen, wanted)])];
+  const namedWith = new Map([...(earlier?.namedWith ?? []), ...changed.map((path) => [path, named] as const)]);
   // Of the earlier saves, one stays: the latest that a node has, and so cannot refuse any more.
-  const taken = own.find(({ version }) => entry.history.includes(version.rev) && !entry.unsent?.includes(version.rev));
-  const others = remembered.filter((each) => each === taken || !own.includes(each));
-  const made = { reader, rev, first, wanted, version, calls, unsentPaths };
-  return { ...saved, remembered: [made, ...others].slice(0, rememberedMax) };
+  const taken = saves.find(
+    ({ version }) => entry.history.includes(version.rev) && !entry.unsent?.includes(version.rev),
+  );
+  return { ...saved, remembered: [{ first, wanted, version, namedWith, unsentPaths }, ...(taken ? [taken] : [])] };
 }
 
-/** Rule 2. `own` are the saves from the same read, and `earlier` is the latest of them that still counts. */
-function savesOfRead(entry: DeviceDocumentEntry, saving: SaveCall, remembered: readonly RememberedSave[]) {
-  const { history, refused, sides } = entry;
-  const { rev } = saving;
-  const reader = saving.reader ?? remembered.find((each) => each.rev === rev)?.reader;
-  const own = remembered.filter((each) => each.rev === rev && (each.reader ?? reader) === reader && (rev || sides));
-  // A refused or discarded save has left the history. So has one that was made again under another id.
-  const earlier = own.find(({ version }) =>
-    history ? history.includes(presentRevisionOf(entry, version.rev)) : !refused?.length,
-  );
-  return { reader, own, earlier };
+/** A refused or discarded save has left the history. So has one that was made again under another id. */
+function stillCounts(entry: DeviceDocumentEntry, { version }: RememberedSave): boolean {
+  return entry.history ? entry.history.includes(presentRevisionOf(entry, version.rev)) : !entry.refused?.length;
 }
 
 function bodyThatWasRead(entry: DeviceDocumentEntry, { rev, shown }: SaveCall, context: DeviceWriteContext) {
@@ -113,66 +132,16 @@ function differsFromPresent(
   return present !== undefined && withNamedFields(present, given, named) !== present;
 }
 
-/** Dismisses the latest save if it was refused and this call writes all its fields anew. A retry would count its votes again. */
-function withoutCorrectedRefusal(
-  entry: DeviceDocumentEntry,
-  latest: RememberedSave,
-  call: GivenFields,
-): DeviceDocumentEntry {
-  const isCorrected = (path: string) => {
-    const former = latest.calls.get(path);
-    return call.values.has(path) || (former !== undefined && isRepeatedBy(former, call.named, []));
-  };
-  const failed = entry.refused?.find(({ history, rev }) => rev === latest.version.rev && !history);
-  return failed && latest.unsentPaths?.every(isCorrected) ? dismissRefusedEdit(entry, failed.rev) : entry;
+/** For a refused save whose fields are all written anew. Its retry would count its votes again. */
+function withoutRefusalOf(entry: DeviceDocumentEntry, { version }: RememberedSave): DeviceDocumentEntry {
+  const isRefused = entry.refused?.some(({ history, rev }) => rev === version.rev && !history);
+  return isRefused ? dismissRefusedEdit(entry, version.rev) : entry;
 }
 
 /** Undefined when the entry has other unsent edits than the saves of this read. */
 function unsentPathsOf({ unsent = [] }: DeviceDocumentEntry, earlier: RememberedSave | undefined) {
   if (unsent.length === 0) return [];
   return unsent[0] === earlier?.version.rev ? earlier?.unsentPaths : undefined;
-}
-
-function addToEarlierSave(
-  { calls, first, wanted }: RememberedSave,
-  { named, values }: GivenFields,
-  saving: SaveCall,
-  context: DeviceWriteContext,
-): string {
-  const paths = [...values.keys()];
-  const news = paths.filter((path) => !calls.has(path) || calls.get(path)!.values.get(path) !== values.get(path));
-  const changedInSeen = changedValues(first, saving.seen);
-  const body = JSON.parse(withNamedFields(wanted, saving.wanted, named));
-  const kept = new Set<string>();
-  for (const [path, read, earlier] of listChangedFields(JSON.parse(first), JSON.parse(wanted))) {
-    const call = calls.get(path);
-    if (!paths.some((each) => `${each},`.startsWith(`${path},`))) {
-      if (!call || !isRepeatedBy(call, named, news)) kept.add(path);
-    } else if (values.has(path) && fieldRuleAtPath(path, context) === 'set' && !changedInSeen.has(path)) {
-      const names = fieldNamesOfPath(path);
-      const name = names.pop()!;
-      const holder = names.reduce((outer, each) => outer[each], body);
-      if (!news.includes(path)) kept.add(path);
-      else if (holder) holder[name] = addToEarlierItems(read ?? [], earlier, holder[name]);
-    }
-  }
-  return withFieldsOf(canonicalDocumentBodyOf(body), wanted, kept);
-}
-
-/** Rule 3. */
-function isRepeatedBy(earlier: GivenFields, named: readonly string[], news: readonly string[]): boolean {
-  return named.every((name) => earlier.named.includes(name)) && news.every((path) => earlier.values.has(path));
-}
-
-/** A set that adds or removes a further item keeps the earlier changes. Any other takes back those that it lacks. */
-function addToEarlierItems(...sets: [read: unknown, earlier: unknown, given: unknown]): unknown {
-  if (!sets.every(Array.isArray)) return sets[2];
-  const keysOf = (set: unknown) => new Set((set as unknown[]).map((item) => JSON.stringify(item)));
-  const [read, earlier, given] = [keysOf(sets[0]), keysOf(sets[1]), keysOf(sets[2])];
-  const all = [...new Set([...read, ...earlier, ...given])];
-  const isNew = (item: string) => given.has(item) !== read.has(item) && given.has(item) !== earlier.has(item);
-  if (!all.some(isNew)) return sets[2];
-  return all.filter((item) => (isNew(item) ? given : earlier).has(item)).map((item) => JSON.parse(item));
 }
 
 /** With long numbers rounded, as the program has read it. */
@@ -187,7 +156,6 @@ function withNamedFields(body: string, other: string, named: readonly string[]):
   return canonicalDocumentBodyOf({ ...JSON.parse(body), ...Object.fromEntries(fields) });
 }
 
-function changedValues(before: string, after: string): GivenFields['values'] {
-  const changes = listChangedFields(JSON.parse(before), JSON.parse(after));
-  return new Map(changes.map(([path, , value]) => [path, JSON.stringify(value)]));
+function changedPaths(before: string, after: string): string[] {
+  return listChangedFields(JSON.parse(before), JSON.parse(after)).map(([path]) => path);
 }

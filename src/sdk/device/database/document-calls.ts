@@ -20,6 +20,7 @@ import {
 } from '../core/document-entry.ts';
 import { canonicalDocumentBodyOf, parentRevisionsForEdit } from '../core/edits.ts';
 import { applyOwnEdit } from '../core/own-edits.ts';
+import type { DeviceReplica } from '../storage/device-replica.ts';
 import { loadAttachmentContent } from '../sync/attachment-contents.ts';
 import { followDeviceChanges } from './changes.ts';
 import { followDeviceConflicts, resolvingWriteOf } from './conflicts.ts';
@@ -49,6 +50,8 @@ export function createDeviceDocumentCalls<Body extends object>(
 ): Calls<Body> {
   const { selector } = view;
   const writeQueue = new DocumentWriteQueue();
+  /** A small file is stored sooner than a large one, and must not overtake it under the same name. */
+  const fileQueue = new DocumentWriteQueue();
   const entryOf = async (id: string) => (await database.loaded()).pages.entry(id);
   const check = ({ body, deleted }: IncomingDocumentWrite) => deleted || checkBodyInView(view, body);
 
@@ -202,11 +205,14 @@ export function createDeviceDocumentCalls<Body extends object>(
       checkDeviceDocumentId(id);
       checkDeviceCallOptions(options, 'type onProgress');
       attachmentUrlPath(id, name);
-      return database.writer()(async (replica) => {
-        const blob = content instanceof Blob ? content : new Blob([content.slice()]);
+      const blob = content instanceof Blob ? content : new Blob([content.slice()]);
+      const store = async (replica: DeviceReplica) => {
         const stub = await replica.files.add(name, blob, options.type);
         const { rev } = await replica.changeEntry(id, (entry, context) => {
-          const base = presentRevisionOf(entry, _rev);
+          const named = presentRevisionOf(entry, _rev);
+          const isOwn = ({ rev }: SyncedRevision) => context.ownRevisions?.continues(entry, { base: named, rev });
+          const sides = deviceEntryLiveLeaves(entry);
+          const base = (sides.find(({ rev }) => rev === named) ?? sides.find(isOwn))?.rev ?? named;
           const parents = parentRevisionsForEdit(entry, base);
           if (!parents) throw updateConflictError();
           const { attachments = [], body = '{}' } = findRevisionInDeviceEntry(entry, base) ?? {};
@@ -220,7 +226,9 @@ export function createDeviceDocumentCalls<Body extends object>(
         });
         options.onProgress?.(stub.length, stub.length);
         return { id, rev };
-      });
+      };
+      const call = { ...options, deadlineMs: options.deadlineMs ?? deviceDeadlineMsDefault };
+      return database.writer()((replica) => fileQueue.run(JSON.stringify([id, name]), call, () => store(replica)));
     },
 
     async attachment(id, name, options = {}) {

@@ -16,6 +16,7 @@ import {
   hasUnsentOrRefusedEdits,
 } from '../core/document-entry.ts';
 import { applyDraftSaveToDeviceEntry, type DraftSave } from '../core/draft-saves.ts';
+import { OwnRevisions } from '../core/own-revisions.ts';
 import {
   type DevicePageWriteWithEntries,
   type DeviceReplicaChange,
@@ -24,7 +25,7 @@ import {
   type DeviceSyncMetadata,
 } from '../core/pages.ts';
 import { mergeDeviceDocumentEntries } from '../core/pulled-documents.ts';
-import { applySaveCall, type RememberedSave, type SaveCall } from '../core/repeated-saves.ts';
+import { applySaveCall, type SaveCall, SaveMemory } from '../core/repeated-saves.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
 import { providedTextRule } from '../ports/provided-text-rule.ts';
 import {
@@ -73,7 +74,8 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
   #lastChange: Promise<unknown> = Promise.resolve();
   #nextCatchUp: Promise<void> | undefined;
   readonly #runs = new FieldWriteIdAllocator(randomHex(16));
-  readonly #saves = new Map<string, readonly RememberedSave[]>();
+  readonly #ownRevisions = new OwnRevisions();
+  #saves = new SaveMemory();
   #loadedTextRule: TextMergeFunctions | undefined;
   /** Whether the present change has met a shared text before Yjs was loaded. */
   #missedTextRule = false;
@@ -150,13 +152,13 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
     const { remembered, ...saved } = await this.changeEntry(id, (entry, context) => {
       const result =
         'reader' in saving
-          ? applySaveCall(entry, saving, this.#saves.get(id) ?? [], context)
+          ? applySaveCall(entry, saving, this.#saves, context)
           : { ...applyDraftSaveToDeviceEntry(entry, saving, context), remembered: undefined };
       check?.(entry, result.version);
       return result;
     });
     // The next change waits for the storage before it decides, so it finds this.
-    if (remembered) this.#saves.set(id, remembered);
+    if (remembered && 'reader' in saving) this.#saves.remember(saving, remembered);
     return saved;
   }
 
@@ -222,6 +224,7 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
       writer: randomHex(8),
       tab,
       runs: this.#runs,
+      ownRevisions: this.#ownRevisions,
       isTimed,
     };
   }
@@ -287,6 +290,6 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
   #forget(): void {
     this.#changed = [...this.#changed, ...this.pages.entries.keys()];
     this.pages = new DeviceReplicaPageIndex();
-    this.#saves.clear();
+    this.#saves = new SaveMemory();
   }
 }

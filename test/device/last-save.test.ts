@@ -1,0 +1,106 @@
+/**
+ * The law of repeated saves, by seeded stories against a model: with one `seen`, a field has the value that the last save names.
+ *
+ * A counter or set takes that value as a difference, so other people's changes stay. There is one exception: a save that names a counter
+ * as it was read keeps the count, if it also names a field that the counting save did not.
+ */
+
+import { expect, it } from 'vitest';
+import { SeededRandom } from '../../simulation/random.ts';
+import type { DeviceDatabase, Settings } from '../../src/sdk/device/device.ts';
+import { sizeOfRun } from '../runner/cases.ts';
+import { LoneNode } from './lone-node.ts';
+
+const first = { title: 'A', done: false, votes: 1, labels: ['old'], meta: { a: 0 } as object, theirs: 0 };
+type Card = typeof first;
+type Fields = Partial<Card>;
+
+const values = {
+  title: ['A', 'B', 'C'],
+  done: [false, true],
+  votes: [1, 1, 2, 3],
+  labels: [['old'], [], ['old', 'x'], ['old', 'y']],
+  meta: [{ a: 0 }, { a: 1 }, { a: 0, b: 1 }],
+};
+const counted = { fields: { votes: 'counter', labels: 'set', done: 'latest' } } as const;
+const ways: Settings[] = [{}, { strategy: 'multi-leader', resolver: 'merge' }, counted];
+
+async function openCards(settings: Settings) {
+  const world = await LoneNode.withNotes(settings);
+  const { notes, offline } = world.phone('notes');
+  const [cards, remote] = [notes as unknown as DeviceDatabase<Card>, world.client.database<Card>('notes')];
+  const arrival = (id: string, rev: string) =>
+    expect.poll(() => cards.get(id), { interval: 2 }).toMatchObject({ _rev: rev });
+  async function read(id: string) {
+    await arrival(id, (await remote.put({ _id: id, ...first })).rev);
+    return (await cards.get(id))!;
+  }
+  return { arrival, cards, offline, read, remote, world };
+}
+
+const fieldsOf = ({ done, labels, meta, theirs, title, votes }: Card) => ({
+  done,
+  labels: labels.toSorted(),
+  meta,
+  theirs,
+  title,
+  votes,
+});
+
+it.for(ways)('stores the values that the last saves name, under %j', async (settings) => {
+  const { arrival, cards, offline, read, remote, world } = await openCards(settings);
+  const hasCounter = settings === counted;
+  for (let seed = 0; seed < sizeOfRun(20, 60); seed++) {
+    const [random, id] = [new SeededRandom(seed), `card${seed}`];
+    const seen = await read(id);
+    const savesCopies = random.chance(0.3);
+    let [named, theirs, namedWithVote] = [first, 0, [] as string[]];
+    const story: unknown[] = [];
+    const expected = () => fieldsOf({ ...named, theirs, votes: named.votes + (hasCounter ? theirs : 0) });
+    async function save() {
+      const names = random.sample(Object.keys(values) as (keyof typeof values)[], random.between(1, 4));
+      const fields: Fields = Object.fromEntries(names.map((name) => [name, random.pick<unknown>(values[name])]));
+      const keepsVote = hasCounter && fields.votes === 1 && names.some((name) => !namedWithVote.includes(name));
+      if (fields.votes !== undefined && fields.votes !== 1) namedWithVote = names;
+      named = { ...named, ...fields, ...(keepsVote && { votes: named.votes }) };
+      story.push(fields);
+      const saved = await cards.save(savesCopies ? structuredClone(seen) : seen, fields);
+      expect(fieldsOf(saved), `seed ${seed}: ${JSON.stringify(story)}`).toEqual(expected());
+    }
+    async function editAtNode() {
+      await cards.sent();
+      story.push('node');
+      theirs += 1;
+      const edited = await remote.update(id, (now) => ({ ...now!, theirs, votes: now!.votes + Number(hasCounter) }));
+      await arrival(id, edited!._rev);
+    }
+    for (let step = 0; step < 12; step++) await random.pick([save, save, save, editAtNode, () => cards.sent()])();
+    if (seed === 0) await offline(() => save().then(save));
+    await cards.sent();
+    expect((await world.sidesOf<Card>(id)).map(fieldsOf), `seed ${seed}`).toEqual([expected()]);
+  }
+});
+
+it.for(ways)('unticks beside a new title, under %j', async (settings) => {
+  const { cards, read } = await openCards(settings);
+  const seen = await read('a');
+  await cards.save(seen, { title: 'A', done: true });
+  expect(await cards.save(seen, { title: 'B', done: false })).toMatchObject({ title: 'B', done: false });
+});
+
+it('counts votes as the manual says', async () => {
+  const { cards, read } = await openCards(counted);
+  const seen = await read('a');
+  const counts: number[] = [];
+  for (const fields of [{ votes: 2 }, { votes: 2 }, { votes: 1 }, { votes: 2 }, { title: 'New', votes: 1 }])
+    counts.push((await cards.save(seen, fields)).votes);
+  expect(counts).toEqual([2, 2, 1, 2, 2]);
+});
+
+it("remembers a dialog's saves while many other reads save", async () => {
+  const { cards, read } = await openCards(counted);
+  const seen = await read('a');
+  await cards.save(seen, { done: true, votes: 2 });
+  for (let theirs = 1; theirs < 20; theirs++) await cards.save((await cards.get('a'))!, { theirs });
+  expect(await cards.save(seen, { done: false, votes: 2 })).toMatchObject({ done: false, votes: 2 });
+});
