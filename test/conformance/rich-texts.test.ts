@@ -11,32 +11,17 @@ import { attachCrdtState, decodeStoredYjsState } from '../../src/core/document/t
 import { mergeTextFields } from '../../src/core/document/text/text-merge.ts';
 import { sha256Digest128 as digest } from '../../src/core/runtime/digest.ts';
 import { openNode } from '../../src/node.ts';
-import { SharedText, type TextMembers, type TextOptions } from '../../src/sdk/device/text/text.ts';
+import { SharedText, type TextMembers } from '../../src/sdk/device/text/text.ts';
 import { LoneNode } from '../device/lone-node.ts';
 import { blocksOf, element, paragraph, textOfBlock } from '../support/rich-texts.ts';
 import { closeAll, open, type World } from './live-world.ts';
+import { openText } from './rich-text-story.ts';
 
 afterEach(closeAll);
 
 const soon = { interval: 2, timeout: 10_000 };
 const words = 'Plan\nBuy tea';
 const markup = '<heading level="2">Plan</heading><paragraph>Buy <bold>tea</bold></paragraph>';
-
-function openText(name: string, value?: TextMembers, options: Partial<TextOptions> = {}) {
-  let listener = () => {};
-  const draft = {
-    value,
-    change(fields: TextMembers) {
-      draft.value = fields;
-      listener();
-    },
-    subscribe(given: () => void) {
-      listener = given;
-      return () => {};
-    },
-  };
-  return Object.assign(new SharedText(draft, { author: () => name, ...options }), { draft });
-}
 
 function writePlan<Editor extends { readonly doc: Doc }>(editor: Editor): Editor {
   const heading = element('heading', 'Plan');

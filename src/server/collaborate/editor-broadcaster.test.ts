@@ -46,7 +46,13 @@ it('sends no cursor ahead of its text, whatever is typed while a broadcast is un
         onDefect: (error) => errors.push(error),
       });
       writer.doc.on('update', (update, origin, _doc, { beforeState }) =>
-        broadcaster.broadcastEdit({ updates: [update], origin, before: beforeState, isFormattingCleanup: false }),
+        broadcaster.broadcastEdit({
+          updates: [update],
+          origin,
+          before: beforeState,
+          isFormattingCleanup: false,
+          lost: [],
+        }),
       );
       try {
         typeNextBurst();

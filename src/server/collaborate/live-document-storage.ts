@@ -195,11 +195,12 @@ export class LiveDocumentStorage {
     mustFit(edits.pieces);
     if (text.isLongerThan(limits.stateBytesMax + 2 * documentBytesMax - edits.bytes))
       throw liveEditingLimitError('liveStateBytesMax', 'The text and its history are too long.');
-    await text.apply(edits, { origin: yjsOriginOfStoredEdits, tenant: this.#tenant, mustGoOn: () => mustFit(0) });
+    const state = decodeSnapshot(stored.state);
+    const source = { origin: yjsOriginOfStoredEdits, tenant: this.#tenant, known: state.sv };
+    await text.apply(edits, { ...source, mustGoOn: () => mustFit(0) });
     // An eviction may have closed this live document, and a write of the live document may have ended meanwhile.
     if (!isWanted()) return;
     text.dropUnwantedHistory();
-    const state = decodeSnapshot(stored.state);
     this.#setVisibleLeaves(visibleLeaves);
     this.#loaded = { revisions: sides.join(), state };
     this.#loadedPurge = stored.purge;

@@ -22,7 +22,9 @@ import {
   encodeStateAsUpdate,
   snapshot,
 } from 'yjs';
+import type { LostWords } from '../../core/document/text/lost-words.ts';
 import { lacksRichTextFlag } from '../../core/document/text/rich-text.ts';
+import { needsRichTextRepair } from '../../core/document/text/rich-text-join.ts';
 import type { YjsUpdateFragments } from '../../core/document/text/split-updates.ts';
 import {
   hasEditsBesideErasures,
@@ -60,7 +62,12 @@ import {
   type LiveDocumentStorageContext,
   yjsOriginOfStoredEdits,
 } from './live-document-storage.ts';
-import { type AppliedTextChange, scheduleYjsUpdateSplitJob, TimeSlicedYjsDoc } from './time-sliced-yjs-doc.ts';
+import {
+  type AppliedTextChange,
+  scheduleYjsUpdateSplitJob,
+  TimeSlicedYjsDoc,
+  type YjsEditOriginAndTenant,
+} from './time-sliced-yjs-doc.ts';
 
 /** How often one attempt to store the live document begins again because somebody else has written the stored document. */
 const conflictAttemptsMax = 10;
@@ -109,6 +116,8 @@ export class LiveDocument {
   #isFollowing = false;
   /** Ends when the node has made its own edits: versions, and what follows from edits that were made apart. */
   #amending = Promise.resolve();
+  /** The words that have gone with their blocks, and have no record in `clashes` yet. */
+  #lostWords: readonly LostWords[] = [];
   /** Its range shows that the CRDT state names its inferred edits (document/text/legacy-inferred-edits.ts). */
   readonly #versionAuthor = yjsClientIdRangeSize + uint32();
   /** Counts the edits that were made here or on other nodes. */
@@ -268,10 +277,12 @@ export class LiveDocument {
    */
   edit(edits: YjsUpdateFragments, origin: EditorConnection | LiveDocumentPeerNode, known?: Uint8Array): Promise<void> {
     const tenant = origin instanceof EditorConnection ? origin.tenant : this.#tenant;
-    const apply = () =>
-      origin instanceof EditorConnection
-        ? this.#applyEditorUpdate(origin, edits)
-        : this.#text.apply(edits, { origin, tenant });
+    const apply = () => {
+      const source = { origin, tenant, known: known && decodeStateVector(known) };
+      return origin instanceof EditorConnection
+        ? this.#applyEditorUpdate(origin, edits, source)
+        : this.#text.apply(edits, source);
+    };
     if (known === undefined) return this.#text.runExclusive(tenant, apply);
     return this.#amend(async () => {
       const reconnect = await this.#text.runExclusive(tenant, async () => {
@@ -350,7 +361,11 @@ export class LiveDocument {
     await this.edit(edits, node);
   }
 
-  async #applyEditorUpdate(editor: EditorConnection, edits: YjsUpdateFragments): Promise<void> {
+  async #applyEditorUpdate(
+    editor: EditorConnection,
+    edits: YjsUpdateFragments,
+    source: YjsEditOriginAndTenant,
+  ): Promise<void> {
     const { limits, memory } = this.#context;
     const { tenant } = editor;
     const text = this.#text;
@@ -365,7 +380,7 @@ export class LiveDocument {
       throw liveEditingLimitError('liveStateBytesMax', 'The text and its history are too long.');
     this.#checkMemoryQuota(tenant);
     try {
-      await text.apply(edits, { origin: editor, tenant, mustGoOn });
+      await text.apply(edits, { ...source, mustGoOn });
     } finally {
       // Edits that follow unknown ones take memory without a change of the text.
       memory.accountTextSize(text.memoryBytes, tenant);
@@ -384,10 +399,9 @@ export class LiveDocument {
    * Lets a thread make edits in a copy of the live document, and adds them. If that fails, the text goes on without them.
    * @returns the number by which {@link #edits} has grown through them
    */
-  async #applyJobEdits<Name extends 'computeReconnectRepairEdits' | 'computeHistoryVersionEdits'>(
-    name: Name,
-    inputOf: (liveState: Uint8Array) => MergeJobInput<Name>,
-  ): Promise<number> {
+  async #applyJobEdits<
+    Name extends 'computeReconnectRepairEdits' | 'computeHistoryVersionEdits' | 'computeRichTextRepairEdits',
+  >(name: Name, inputOf: (liveState: Uint8Array) => MergeJobInput<Name>): Promise<number> {
     const [tenant, text] = [this.#tenant, this.#text];
     const read = () => ({ input: inputOf(encodeStateAsUpdate(this.doc)), weight: text.bytes * textMergeWeightPerByte });
     try {
@@ -488,6 +502,13 @@ export class LiveDocument {
     this.#versionEdits = named + own;
   }
 
+  async #repairRichText(): Promise<void> {
+    const lost = this.#lostWords;
+    this.#lostWords = [];
+    if (this.doc.isDestroyed || (lost.length === 0 && !needsRichTextRepair(this.doc))) return;
+    await this.#applyJobEdits('computeRichTextRepairEdits', (liveState) => ({ liveState, lost }));
+  }
+
   /** The live document may still lack something afterwards, because the stored document can change meanwhile. */
   #loadStored(): Promise<void> {
     this.#loadingStored ??= this.#stored
@@ -522,8 +543,13 @@ export class LiveDocument {
   }
 
   #onTextChange(change: AppliedTextChange): void {
-    const { isFormattingCleanup, origin, updates } = change;
+    const { isFormattingCleanup, lost, origin, updates } = change;
     this.#broadcaster.broadcastEdit(change);
+    if (lost.length > 0) {
+      this.#lostWords = this.#lostWords.concat(lost);
+      // This cannot wait for a save, because another node may store the same edits without knowing of the loss.
+      this.#amend(() => this.#repairRichText()).catch(this.#context.onDefect);
+    }
     if (origin === yjsOriginOfStoredEdits) return;
     if (!(origin instanceof LiveDocumentPeerNode)) this.#peers.sendChange(updates);
     // A revision would give writers over HTTP a conflict, and bring a deleted document back.
@@ -558,6 +584,7 @@ export class LiveDocument {
       if (attempt > 0) await sleepOnClock(clock, attempt * conflictBackoffMs);
       if (!this.#stored.isUpToDate) await this.#loadStored();
       if (!this.#needsSaving) return;
+      await this.#amend(() => this.#repairRichText());
       await this.#amend(() => this.#addVersion());
       const { editing, edits, state } = await this.#text.runExclusive(this.#tenant, () => {
         this.#text.dropUnwantedHistory();

@@ -15,14 +15,18 @@ import {
   applyUpdate,
   type Doc,
   decodeSnapshot,
+  decodeUpdate,
   encodeStateAsUpdate,
   getState,
+  type ID,
   Item,
+  isDeleted,
   type Snapshot,
   snapshot,
   type Transaction,
 } from 'yjs';
 import { dropUnwantedTextHistory, keepsTextHistory } from '../../core/document/text/history-setting.ts';
+import { findLostWords, type LostWords } from '../../core/document/text/lost-words.ts';
 import { createEmptyYjsDoc, yjsSnapshotHasAllEditsOf } from '../../core/document/text/shared-text.ts';
 import {
   countValuesOfYjsItem,
@@ -30,6 +34,7 @@ import {
   type YjsUpdateFragment,
   type YjsUpdateFragments,
 } from '../../core/document/text/split-updates.ts';
+import { subtractYjsDeletions, unionYjsDeletions, type YjsDeletions } from '../../core/document/text/yjs-snapshots.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../../core/runtime/time-slices.ts';
 import { scheduleMergeJob } from '../../storage/database/conflicts/merge-queue.ts';
 import { isFormattingCleanupOnly } from './formatting-cleanup.ts';
@@ -62,6 +67,8 @@ export interface YjsEditOriginAndTenant {
   /** The origin of the transactions. */
   readonly origin: unknown;
   readonly tenant: Tenant;
+  /** The state vector of a sender whose edits have all its deletions. Lost words are then read as that sender showed them. */
+  readonly known?: ReadonlyMap<number, number> | undefined;
   /** Throws when the remaining steps have to be left out. @param spentMs the time that the earlier ones took */
   readonly mustGoOn?: (spentMs: number) => void;
 }
@@ -75,6 +82,8 @@ export interface AppliedTextChange {
   readonly before: Map<number, number>;
   /** Whether it has only deleted needless format markers, which is no edit of a person. */
   readonly isFormattingCleanup: boolean;
+  /** The words that have gone with a block, although the edits did not delete them. */
+  readonly lost: readonly LostWords[];
 }
 
 /** @throws RangeError when the bytes are no edits; TercetError when they are too many for a thread */
@@ -98,13 +107,16 @@ export class TimeSlicedYjsDoc {
   readonly #onChange: (change: AppliedTextChange) => void;
   /** The transactions of the change that is being applied. */
   #partial: { readonly before: AppliedTextChange['before']; readonly updates: Uint8Array[] } | undefined;
+  /** What that change has deleted, and the deletions among the waiting steps that it has tried again. */
+  readonly #deletions = { made: [] as YjsDeletions[], retried: [] as YjsDeletions[] };
 
   constructor(onChange: (change: AppliedTextChange) => void = () => {}) {
     this.#onChange = onChange;
-    this.doc.on('update', (update, _origin, _doc, { beforeState }) => {
+    this.doc.on('update', (update, _origin, _doc, { beforeState, deleteSet }) => {
       this.#bytes += update.length;
       this.#partial ??= { before: beforeState, updates: [] };
       this.#partial.updates.push(update);
+      if (deleteSet.clients.size > 0) this.#deletions.made.push(deleteSet);
     });
   }
 
@@ -165,8 +177,21 @@ export class TimeSlicedYjsDoc {
     } finally {
       const change = this.#partial;
       this.#partial = undefined;
-      if (change !== undefined && !this.doc.isDestroyed) this.#onChange({ ...change, ...kind });
+      const lost = this.#takeLostWords(edits, source);
+      if (change !== undefined && !this.doc.isDestroyed) this.#onChange({ ...change, ...kind, lost });
     }
+  }
+
+  #takeLostWords(edits: YjsUpdateFragments, { known }: YjsEditOriginAndTenant): readonly LostWords[] {
+    const [made, retried] = [unionYjsDeletions(this.#deletions.made.splice(0)), this.#deletions.retried.splice(0)];
+    if (made.clients.size === 0) return [];
+    const sent = unionYjsDeletions([decodeSnapshot(edits.snapshot).ds, ...retried]);
+    // Either the sender has deleted the line, which this text showed until now, or the sender has typed into it.
+    const wasShown = (letter: ID, line: ID) =>
+      isDeleted(sent, line)
+        ? isDeleted(made, letter)
+        : letter.clock < (known?.get(letter.client) ?? 0) && !isDeleted(sent, letter);
+    return findLostWords(this.doc, subtractYjsDeletions(made, sent), wasShown);
   }
 
   async #applyInSlices(edits: YjsUpdateFragments, { mustGoOn, origin, tenant }: YjsEditOriginAndTenant): Promise<void> {
@@ -204,6 +229,7 @@ export class TimeSlicedYjsDoc {
         isAgain = true;
         this.#pending.delete(waiting);
         this.#pendingBytes -= waiting.step.update.length;
+        this.#deletions.retried.push(decodeUpdate(waiting.step.update).ds);
         yield* this.#try(waiting.step);
       }
     }

@@ -33,11 +33,17 @@ export interface ConcurrentLineEdit {
   readonly sides: readonly string[];
 }
 
+interface ClashRecord extends ConcurrentLineEdit {
+  /** Only lost-words.ts reads it. */
+  readonly lost?: object;
+}
+
 /** The records that nobody has removed yet, by their keys. */
 export function listConcurrentLineEdits(doc: Doc): ReadonlyMap<string, ConcurrentLineEdit> {
   const records = [...doc.getMap<Partial<ConcurrentLineEdit> | null>(clashesName).entries()];
+  const forPeople = ({ lost, ...clash }: ClashRecord) => clash;
   // Editors can write into the map, too.
-  return new Map(records.flatMap(([key, record]) => (isClash(record) ? [[key, record]] : [])));
+  return new Map(records.flatMap(([key, record]) => (isClash(record) ? [[key, forPeople(record)]] : [])));
 }
 
 function isClash(record: Partial<ConcurrentLineEdit> | null): record is ConcurrentLineEdit {
@@ -69,7 +75,7 @@ export function recordLinesWrittenOverRichText(doc: Doc, words: string, written:
     recordClash(doc, { sides: [remove.slice(0, -1), insert.slice(0, -1)] }, digest);
 }
 
-function recordClash(doc: Doc, clash: ConcurrentLineEdit, digest: DigestFunction): void {
+export function recordClash(doc: Doc, clash: ClashRecord, digest: DigestFunction): void {
   const records = doc.getMap<ConcurrentLineEdit>(clashesName);
   const key = digest(encoder.encode(JSON.stringify(clash)));
   const name = key.slice(0, keyLength);

@@ -14,12 +14,13 @@ import { type Doc, snapshot } from 'yjs';
 import type { DigestFunction } from '../graph/revision.ts';
 import { recordLinesWrittenOverRichText } from './concurrent-line-edits.ts';
 import { flagRichText, isRichText, wordsOfRichText } from './rich-text.ts';
+import { deletePlainText, wasTextEverConverted } from './rich-text-conversion.ts';
+import { joinYjsDocsInto } from './rich-text-join.ts';
 import {
   applyDiffToYjsText,
   cloneYjsDoc,
   copyRichText,
   editYjsTextAsNewAuthor,
-  mergeYjsDocInto,
   plainTextOfYjsDoc,
   yjsDocHasAllEditsOf,
 } from './shared-text.ts';
@@ -42,8 +43,10 @@ interface StoredNow {
 export function reconcileEditorText(former: Doc, { states, text }: StoredNow, digest: DigestFunction): Doc {
   const wanted = forEditors(text);
   const both = cloneYjsDoc(former);
+  // The conversion has not deleted words that only these editors have inferred.
+  if (isRichText(text) && wasTextEverConverted(text)) deletePlainText(both);
   // The copy lacks edits that wait for unknown ones. Such edits are the unstored words of people on another node.
-  mergeYjsDocInto(both, cloneYjsDoc(text));
+  joinYjsDocsInto(both, [cloneYjsDoc(text)], digest);
   // A deletion has taken the blocks from the editors, and the document has come back with them.
   if (isRichText(text) && !isRichText(former) && wordsOfRichText(both) !== wordsOfRichText(text)) {
     copyRichText(text, both, digest);

@@ -3,9 +3,10 @@
  * any editor can make it. Devices, merges and live documents then add no versions, and drop the contents that people have deleted.
  *
  * The plain text keeps its deleted characters, because a merge reads them to keep words apart (merge-seams.ts).
+ * A rich text keeps its deleted blocks as empty shells, or Yjs would drop the words that arrive for them unread (lost-words.ts).
  */
 
-import { type Doc, type Item, snapshot, tryGc } from 'yjs';
+import { ContentType, type Doc, type Item, snapshot, tryGc, XmlElement, XmlText } from 'yjs';
 import { yjsTextKey } from './text-pieces.ts';
 
 const settingsName = 'tercet:settings';
@@ -25,5 +26,7 @@ export function disableTextHistory(doc: Doc): void {
 export function dropUnwantedTextHistory(doc: Doc): void {
   if (keepsTextHistory(doc)) return;
   const text = doc.getText(yjsTextKey);
-  tryGc(snapshot(doc).ds, doc.store, ({ parent }: Item) => parent !== text);
+  const isBlock = ({ content }: Item) =>
+    content instanceof ContentType && (content.type instanceof XmlElement || content.type instanceof XmlText);
+  tryGc(snapshot(doc).ds, doc.store, (item) => item.parent !== text && !isBlock(item));
 }

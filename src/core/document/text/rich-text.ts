@@ -5,7 +5,8 @@
  *     <heading>Plan</heading><paragraph>Buy <bold>tea</bold></paragraph>        Plan⏎Buy tea
  *
  * 1. The words follow from the edits alone, so all replicas find the same ones.
- * 2. Words never become edits of a rich text. Only the editor's schema knows which blocks and formats they may have.
+ * 2. Words become edits of a rich text only if its editor asks for that (rich-text-conversion.ts). Only the editor's schema knows which
+ *    blocks and formats they may have.
  * 3. A document has one text: a plain one with words stays the text, and a rich one that was stored stays it too. Releases up to 0.4.0
  *    copy the words of a rich text into the plain one, so a flag in the state tells that the plain one does not count.
  * 4. An app may write a `text` of its own beside its fragments. A state without the flag then has a plain text, and an editor that
@@ -167,6 +168,16 @@ type RichTextNode = { readonly attributes: Readonly<Record<string, unknown>> } &
 
 /** The blocks of each fragment. */
 export type RichTextContent = ReadonlyMap<string, readonly RichTextNode[]>;
+
+/** The blocks that all schemas of Tiptap have, one for each line. */
+export function paragraphsOfPlainText(text: string, fragment = 'default'): RichTextContent {
+  const paragraphOf = (insert: string): RichTextNode => ({
+    attributes: {},
+    name: 'paragraph',
+    children: insert === '' ? [] : [{ attributes: {}, delta: [{ insert }] }],
+  });
+  return new Map([[fragment, text.split(/\r?\n/).map(paragraphOf)]]);
+}
 
 /** @throws TercetError when a copy would lack a part */
 export function readRichText(doc: Doc, state = snapshot(doc)): RichTextContent {

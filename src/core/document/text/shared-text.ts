@@ -47,6 +47,7 @@ import {
   wordsOfRichText,
   writeRichText,
 } from './rich-text.ts';
+import { joinYjsDocsInto } from './rich-text-join.ts';
 import { diffTextByWords, type TextDiffHunk, wordCharacterPattern } from './text-diff.ts';
 import { copyTextErasures, predatesTextErasure, recordTextErasure } from './text-erasures.ts';
 import {
@@ -227,7 +228,7 @@ function editStateOfParent(opened: OpenedEdit, options: CrdtStateOptions): JsonO
   const bringsRichText = own !== undefined && hasRichTextFlag(own) && hasWordsOfRichText(body, own);
   // A rich text replaces a plain one.
   if (bringsRichText && !isRichText(doc)) editYjsTextToMatch(doc, '', digest, writer, 'writer');
-  if (own !== undefined && !isBeforeRichTextErasure(own, doc)) mergeYjsDocInto(doc, own);
+  if (own !== undefined && !isBeforeRichTextErasure(own, doc)) joinYjsDocsInto(doc, [own], digest);
   const hasOwnText = lacksRichTextFlag(doc) && body.text !== parent.text && !yjsDocHasTextOf(doc, body);
   if (bringsRichText || (isRichText(doc) && !hasOwnText)) return yjsDocToBodyFields(editRichText(doc, opened, options));
   return { yjs: yjsDocToBodyFields(editPlainText(doc, body, options)).yjs };
@@ -332,7 +333,7 @@ export function yjsDocOfRevision(newest: RevisionWithJsonBody, sources: TextPare
   if (own !== undefined && yjsDocHasTextOf(own, body) && continuesState(body, own, before)) return own;
   const doc =
     parent !== undefined && depth < revisionsMax ? yjsDocOfRevision(parent, sources, depth + 1) : createEmptyYjsDoc();
-  if (own !== undefined && !isBeforeRichTextErasure(own, doc)) mergeYjsDocInto(doc, own);
+  if (own !== undefined && !isBeforeRichTextErasure(own, doc)) joinYjsDocsInto(doc, [own], sources.digest);
   if (own === undefined && newest.isDeleted && isRichText(doc)) deleteRichText(doc);
   return editYjsDocToMatchBody(doc, body, sources.digest);
 }

@@ -12,17 +12,21 @@
  * 3. The text of a merge follows from the sides and their common ancestors. Nodes do not always know the same revisions in between.
  * 4. Merges in a row are counted. Two nodes may put the same lines in different orders, and each then takes the merge of the other
  *    one for a change. Without a limit they could go on for ever.
- * 5. A rich text has no inferred edits, and a whiteboard has no words. Yjs alone joins their states, and the merge adds no record.
+ * 5. A rich text has no inferred edits, and a whiteboard has no words. Yjs alone joins their states (rich-text-join.ts).
+ * 6. The lines that a side has changed in a plain text become clashes if another side has converted that text to a rich one.
  */
 
 import { type Doc, snapshot } from 'yjs';
 import type { DigestFunction, RevisionId } from '../graph/revision.ts';
 import type { JsonObject } from '../json/json-values.ts';
-import { recordConcurrentLineEdits } from './concurrent-line-edits.ts';
+import { recordConcurrentLineEdits, recordLinesWrittenOverRichText } from './concurrent-line-edits.ts';
 import { dropUnwantedTextHistory, keepsTextHistory } from './history-setting.ts';
 import { mayOldReleaseEditsGarbleMerge } from './legacy-inferred-edits.ts';
+import { findWordsLostInJoin, recordLostWords } from './lost-words.ts';
 import { repairTextMergeSeams } from './merge-seams.ts';
-import { flagRichText, hasRichTextFlag, isRichText } from './rich-text.ts';
+import { flagRichText, hasRichTextFlag, isRichText, richTextFragmentNamesOf } from './rich-text.ts';
+import { deletePlainText, wasTextEverConverted } from './rich-text-conversion.ts';
+import { joinYjsDocsInto } from './rich-text-join.ts';
 import {
   cloneYjsDoc,
   createEmptyYjsDoc,
@@ -119,12 +123,25 @@ function tryJoinByYjsAlone(sides: readonly Side[], ancestors: readonly Side[], d
       !ancestors.some((ancestor) => ancestor.text === text && [undefined, ancestor.body.yjs].includes(body.yjs)),
   );
   if (changed.length === 1 && changed[0]!.body.yjs === null) return yjsDocOfDocumentBody(changed[0]!.body, digest);
+  const isPlain = ({ state }: Side) => !isRichText(state);
+  const isConverted = changed.some(({ state }) => isRichText(state) && wasTextEverConverted(state));
+  const before = isConverted && ancestors.every(isPlain) ? ancestors[0]?.text : undefined;
   const fits = ({ body, state, text }: Side) =>
     body.yjs !== null &&
-    (text === '' || (isRichText(state) && yjsDocHasTextOf(state, body))) &&
+    (text === '' || (isRichText(state) ? yjsDocHasTextOf(state, body) : before !== undefined)) &&
     !changed.some((other) => predatesTextErasure(state.store.clients, other.state.store.clients));
   if (!changed.every(fits)) return undefined;
-  const doc = unionOf(changed.some(({ state }) => state.store.clients.size > 0) ? changed : ancestors);
+  const doc = createEmptyYjsDoc();
+  // Rule 6.
+  const plain = before === undefined ? [] : changed.filter(isPlain);
+  for (const { state } of plain) deletePlainText(state);
+  const joined = changed.some(({ state }) => state.store.clients.size > 0) ? changed : ancestors;
+  joinYjsDocsInto(
+    doc,
+    joined.map(({ state }) => state),
+    digest,
+  );
+  for (const { text } of plain) recordLinesWrittenOverRichText(doc, before!, text, digest);
   flagRichText(doc, digest);
   return doc;
 }
@@ -149,6 +166,11 @@ function tryMergePlainTexts(
   const outcome = chooseOutcome(join, ancestry, rounds);
   if (outcome.kind === 'conflict') return undefined;
   const doc = outcome.kind === 'one_state' ? bestStateOf(sides) : join.doc;
+  // An app may have a rich text beside the plain one.
+  if (sides.some(({ state }) => richTextFragmentNamesOf(state).length > 0)) {
+    const all = [...sides, ...ancestors].map(({ state }) => ({ doc: state, state: snapshot(state) }));
+    recordLostWords(doc, findWordsLostInJoin(doc, all), digest);
+  }
   if (outcome.kind === 'corrected') {
     const known = snapshot(doc);
     // A first state follows the ancestor, because editors may have that one.

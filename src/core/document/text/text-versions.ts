@@ -23,6 +23,7 @@ import {
 import { isJsonObject } from '../json/json-values.ts';
 import { keepsTextHistory } from './history-setting.ts';
 import { diffRichText, isRichText } from './rich-text.ts';
+import { wasTextEverConverted } from './rich-text-conversion.ts';
 import { textAtYjsSnapshot } from './shared-text.ts';
 import {
   createTextDeleterLookup,
@@ -132,10 +133,15 @@ export function textAtVersion(doc: Doc, count: number): string {
 }
 
 export function textFieldAtYjsSnapshot(doc: Doc, state: Snapshot): string {
-  if (!isRichText(doc)) return textAtYjsSnapshot(doc, state);
+  if (wasPlainTextAt(doc, state)) return textAtYjsSnapshot(doc, state);
   return diffRichText(doc, emptySnapshot, state)
     .map(({ text }) => text)
     .join('');
+}
+
+/** A converted text has plain versions before its rich ones. */
+export function wasPlainTextAt(doc: Doc, state: Snapshot): boolean {
+  return !isRichText(doc) || (wasTextEverConverted(doc) && textAtYjsSnapshot(doc, state) !== '');
 }
 
 /** The text of a later version, with what was added to an earlier one and what was removed. */
@@ -149,11 +155,14 @@ export function diffTextVersions(doc: Doc, from: number, to: number): readonly C
         return { change, ...(name !== undefined && { by: name }) };
       };
       const [before, after] = [yjsSnapshotOfVersion(doc, from), yjsSnapshotOfVersion(doc, to)];
-      if (!isRichText(doc)) return doc.getText(yjsTextKey).toDelta(after, before, describe);
-      return diffRichText(doc, before, after).map(({ change, id, text }) => ({
+      const hasPlain = wasPlainTextAt(doc, before) || wasPlainTextAt(doc, after);
+      const plain = hasPlain ? doc.getText(yjsTextKey).toDelta(after, before, describe) : [];
+      if (!isRichText(doc)) return plain;
+      const rich = diffRichText(doc, before, after).map(({ change, id, text }) => ({
         insert: text,
         attributes: { ychange: change && (id ? describe(change, id) : { change }) },
       }));
+      return [...plain, ...rich];
     },
   );
   return parts.flatMap(({ attributes, insert }) =>

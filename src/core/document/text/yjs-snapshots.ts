@@ -15,7 +15,7 @@ export const yjsClientIdRangeSize = 2 ** 32;
 
 export type YjsAuthorCategory = (typeof authorKinds)[number];
 
-type Deletions = Snapshot['ds'];
+export type YjsDeletions = Snapshot['ds'];
 
 interface Range {
   readonly clock: number;
@@ -28,26 +28,36 @@ export function intersectYjsSnapshots(one: Snapshot, other: Snapshot): Snapshot 
     const least = Math.min(clock, other.sv.get(client) ?? 0);
     if (least > 0) clocks.set(client, least);
   }
-  return createSnapshot(subtractDeletions(one.ds, subtractDeletions(one.ds, other.ds)), clocks);
+  return createSnapshot(subtractYjsDeletions(one.ds, subtractYjsDeletions(one.ds, other.ds)), clocks);
 }
 
 export function unionYjsSnapshots(states: readonly Snapshot[]): Snapshot {
   const clocks = new Map<number, number>();
   for (const { sv } of states)
     for (const [client, clock] of sv) clocks.set(client, Math.max(clock, clocks.get(client) ?? 0));
-  // Yjs may change the ranges that it merges, so it gets copies.
-  const copies = states.map(({ ds }) => subtractDeletions(ds, createDeleteSet()));
-  return createSnapshot(mergeDeleteSets(copies), clocks);
+  return createSnapshot(unionYjsDeletions(states.map(({ ds }) => ds)), clocks);
+}
+
+/** It takes no longer for thousands of small sets than for a few large ones. */
+export function unionYjsDeletions(all: readonly YjsDeletions[]): YjsDeletions {
+  const union = createDeleteSet();
+  for (const { clients } of all)
+    for (const [client, ranges] of clients) {
+      if (!union.clients.has(client)) union.clients.set(client, []);
+      // Yjs may change the ranges that it merges, so it gets copies.
+      for (const { clock, len } of ranges) if (len > 0) union.clients.get(client)!.push({ clock, len });
+    }
+  return mergeDeleteSets([union]);
 }
 
 /** The authors and deletions by which a state is ahead of the known one. Undefined when there are none. */
 export function subtractYjsSnapshot({ ds, sv }: Snapshot, known: Snapshot): Snapshot | undefined {
   const clocks = new Map([...sv].filter(([client, clock]) => clock > (known.sv.get(client) ?? 0)));
-  const deletions = subtractDeletions(ds, known.ds);
+  const deletions = subtractYjsDeletions(ds, known.ds);
   return clocks.size === 0 && deletions.clients.size === 0 ? undefined : createSnapshot(deletions, clocks);
 }
 
-function subtractDeletions(all: Deletions, known: Deletions): Deletions {
+export function subtractYjsDeletions(all: YjsDeletions, known: YjsDeletions): YjsDeletions {
   const deletions = createDeleteSet();
   for (const [client, ranges] of all.clients) {
     const left = subtractRanges(ranges, known.clients.get(client) ?? []);

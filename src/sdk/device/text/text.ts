@@ -24,6 +24,7 @@ import {
 import {
   flagRichText,
   isRichText,
+  paragraphsOfPlainText,
   readRichText,
   richTextFragmentNamesOf,
   unflagRichText,
@@ -58,6 +59,7 @@ import {
   listTextVersions,
   textAtVersion,
   type Version,
+  wasPlainTextAt,
   yjsSnapshotOfVersion,
 } from '../../../core/document/text/text-versions.ts';
 import { unionYjsSnapshots } from '../../../core/document/text/yjs-snapshots.ts';
@@ -67,6 +69,7 @@ import type { Conflict } from '../../client/types/client-types.ts';
 import { TextAuthorshipRecorder, TextRestoreTransactionOrigin } from './authorship-recorder.ts';
 import { EditorDoc } from './editor-doc.ts';
 import { hasDeletedStoredContent } from './outdated-docs.ts';
+import { RichTextView } from './rich-text-view.ts';
 
 export type { Change, Version };
 
@@ -116,6 +119,7 @@ export class SharedText {
   /** Bind an editor of plain text to this. */
   readonly shared = this.doc.getText(yjsTextKey);
   readonly #draft: TextDraft;
+  readonly #richText = new RichTextView();
   /** The fields that the draft had last, and the edits of `doc` that stand for them. */
   #stored = { body: {} as JsonObject, state: snapshot(this.doc) };
   /** The draft has lost a version since the last edit, so `doc` may have deletions that no person wants. */
@@ -153,17 +157,29 @@ export class SharedText {
   }
 
   /**
-   * Whether the text was written without its edits, as PouchDB does it. A node may infer other edits than this device. So connect
-   * `doc` to live editing only when this is false and the draft has been sent.
+   * Whether the text was written without its edits, as PouchDB does it, or {@link makeRich} has converted it and nobody has typed yet.
+   * A node may have other edits for it than this device. So connect `doc` to live editing only when this is false and the draft has been sent.
    */
   get isGuessed(): boolean {
     const { body } = this.#stored;
-    return !yjsDocHasTextOf(decodeStoredYjsState(body) ?? createEmptyYjsDoc(), body);
+    return (
+      this.#richText.hasUnstoredConversion || !yjsDocHasTextOf(decodeStoredYjsState(body) ?? createEmptyYjsDoc(), body)
+    );
   }
 
   /** Records of the lines that two people changed apart. `doc.getMap('clashes').delete(key)` removes one. */
   get clashes(): ReadonlyMap<string, ConcurrentLineEdit> {
     return listConcurrentLineEdits(this.doc);
+  }
+
+  /**
+   * Shows a plain text, also one that arrives later, as a paragraph for each line. The person's first edit stores that as a rich
+   * text, and `shared` is empty from then on.
+   * @param fragment the name of the editor's `XmlFragment`, which Tiptap calls `field`
+   */
+  makeRich(fragment = 'default'): void {
+    this.#richText.fragment = fragment;
+    this.#show(cloneYjsDoc(this.doc, this.#stored.state));
   }
 
   /** Oldest first. Other methods count them from 1. */
@@ -190,7 +206,9 @@ export class SharedText {
     const timeMs = this.versions()[version - 1]?.timeMs;
     if (timeMs === undefined) return;
     const { doc } = this;
-    const old = isRichText(doc) ? readRichText(doc, yjsSnapshotOfVersion(doc, version)) : textAtVersion(doc, version);
+    const state = yjsSnapshotOfVersion(doc, version);
+    let old = wasPlainTextAt(doc, state) ? textAtVersion(doc, version) : readRichText(doc, state);
+    if (typeof old === 'string' && isRichText(doc)) old = paragraphsOfPlainText(old, richTextFragmentNamesOf(doc)[0]);
     const write = () => (typeof old === 'string' ? this.replace(old) : writeRichText(doc, old));
     doc.transact(write, new TextRestoreTransactionOrigin(timeMs));
   }
@@ -218,6 +236,7 @@ export class SharedText {
   #store(): void {
     const body = yjsDocToBodyFields(withoutUnwantedHistory(this.doc));
     this.#stored = { body, state: snapshot(this.doc) };
+    this.#richText.onStored();
     this.#isRewound = false;
     this.#draft.change(body);
     this.#draft.setEditorError?.(undefined);
@@ -232,7 +251,7 @@ export class SharedText {
     const isErased = body.yjs === null || predatesTextErasure(this.doc.store.clients, text.store.clients);
     const former = cloneYjsDoc(this.doc, isErased ? undefined : this.#stored.state);
     this.#isRewound ||= Boolean(isPurged);
-    if (this.#isRewound && hasDeletedStoredContent(former, text)) {
+    if ((this.#isRewound && hasDeletedStoredContent(former, text)) || this.#richText.isOutdatedBy(text)) {
       this.close();
       this.#onOutdated?.();
       return;
@@ -251,7 +270,17 @@ export class SharedText {
     recordInferredTextEdit(next, unionYjsSnapshots([known, snapshot(own)]), portableDigest128);
     normalizeLineEndings(next);
     this.#stored = { body, state: snapshot(next) };
-    applyUpdate(this.doc, encodeStateAsUpdate(next, encodeStateVector(this.doc)), this);
+    // Erased words are no loss, so they go before the join.
+    if (isErased || isPurged) this.#take(next);
+    this.#show(next);
+  }
+
+  #show(stored: Doc): void {
+    this.#take(this.#richText.editsFor(this.doc, stored));
+  }
+
+  #take(edits: Doc): void {
+    applyUpdate(this.doc, encodeStateAsUpdate(edits, encodeStateVector(this.doc)), this);
   }
 }
 

@@ -19,6 +19,7 @@ import { hasFlaggedRichText } from '../restored-content.ts';
 import {
   buildBodyWithEditorText,
   computeEditorReconnectRepairs,
+  computeRichTextRepairEdits,
   computeYjsEditsForHistoryEntry,
   computeYjsEditsFromStoredLeaves,
   storedBodyIncludesLiveEdits,
@@ -39,6 +40,7 @@ const jobs = {
   splitYjsUpdates: fragmentYjsUpdates,
   computeReconnectRepairEdits: computeEditorReconnectRepairs,
   computeHistoryVersionEdits: computeYjsEditsForHistoryEntry,
+  computeRichTextRepairEdits,
   bodyIncludesLiveEdits: storedBodyIncludesLiveEdits,
   buildLiveDocumentBody: buildBodyWithEditorText,
   computeEditsFromStorage: computeYjsEditsFromStoredLeaves,

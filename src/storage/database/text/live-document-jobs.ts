@@ -37,8 +37,10 @@ import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import { parseLosslessJson } from '../../../core/document/json/lossless-json.ts';
 import { normalizeLineEndings, reconcileEditorText } from '../../../core/document/text/editor-text.ts';
 import { keepsTextHistory } from '../../../core/document/text/history-setting.ts';
+import type { LostWords } from '../../../core/document/text/lost-words.ts';
 import { repairTextMergeSeams } from '../../../core/document/text/merge-seams.ts';
 import { flagRichText } from '../../../core/document/text/rich-text.ts';
+import { repairRichText } from '../../../core/document/text/rich-text-join.ts';
 import {
   cloneYjsDoc,
   createEmptyYjsDoc,
@@ -343,6 +345,13 @@ export function computeEditorReconnectRepairs({
     if (!isOutdated || !revertStaleInferredTextEdits(doc, before, editor, digest))
       repairTextMergeSeams(doc, [before, intersectYjsSnapshots(editor, snapshot(doc))], digest);
   });
+}
+
+export function computeRichTextRepairEdits({
+  liveState,
+  lost,
+}: Readonly<{ liveState: Uint8Array; lost: readonly LostWords[] }>): YjsUpdateFragments {
+  return editsOf(openYjsDoc(liveState), (doc) => repairRichText(doc, lost, digest));
 }
 
 interface NewVersion {

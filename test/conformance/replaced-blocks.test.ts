@@ -1,0 +1,297 @@
+/** The law of a rich text: each typed word is in the text, was deleted by somebody who had seen it, or is in a clash. */
+
+import { createEncoder, toUint8Array, writeVarUint } from 'lib0/encoding';
+import { afterEach, describe, expect, it } from 'vitest';
+import { writeUpdate } from 'y-protocols/sync';
+import { messageSync } from 'y-websocket';
+import { applyUpdate, Doc, encodeStateAsUpdate } from 'yjs';
+import { listConcurrentLineEdits } from '../../src/core/document/text/concurrent-line-edits.ts';
+import { attachCrdtState } from '../../src/core/document/text/shared-text.ts';
+import { sha256Digest128 as digest } from '../../src/core/runtime/digest.ts';
+import { SharedText } from '../../src/sdk/device/text/text.ts';
+import { LoneNode } from '../device/lone-node.ts';
+import type { LiveEditor } from '../end-to-end/live-editors.ts';
+import { sizeOfRun } from '../runner/cases.ts';
+import { blocksOf, paragraph } from '../support/rich-texts.ts';
+import { blockCommands, deleting, editInTiptap, linesShownBy, pressEnter, typing } from '../support/tiptap.ts';
+import { closeAll, open, openTwo } from './live-world.ts';
+import { clashesIn, mergeOf, openText, RichTextStory, wordsIn } from './rich-text-story.ts';
+
+afterEach(closeAll);
+
+const soon = { interval: 2, timeout: 10_000 };
+const seeds = sizeOfRun(25, 1_000);
+const timeout = 30_000 + seeds * 1_000;
+const ham = [['', 'and ham']];
+
+type Editor = { readonly doc: Doc };
+
+function writePlan<Given extends Editor>(editor: Given): Given {
+  blocksOf(editor.doc).push([paragraph('Plan'), paragraph('Buy tea')]);
+  return editor;
+}
+
+function typeKeys({ doc }: Editor, column: number, keys: string): void {
+  for (const [at, key] of [...keys].entries()) editInTiptap(doc, [1, column + at], typing(key));
+}
+
+const addHam = (editor: Editor) => typeKeys(editor, 7, ' and ham');
+const makeHeading = ({ doc }: Editor) => editInTiptap(doc, [1, 0], blockCommands.heading);
+const clashesOf = ({ doc }: Editor) => [...listConcurrentLineEdits(doc).values()].map(({ sides }) => sides);
+
+function apart() {
+  const ann = writePlan(openText('Ann'));
+  const before = ann.draft.value!;
+  return { ann, before, ben: openText('Ben', before) };
+}
+
+describe.each([true, false])('random stories (history: %s)', (history) => {
+  /** @param restructurers how many of the three people change blocks */
+  function play(seed: number, restructurers: number) {
+    const story = new RichTextStory(seed);
+    const { random, revisions } = story;
+    const first = story.open('first', undefined, { history });
+    blocksOf(first.doc).push([0, 1, 2].map(() => paragraph(` ${story.newWord()} `)));
+    const before = first.draft.value!;
+    const people = ['Ann', 'Ben', 'Eve'].map((name) => story.open(name, before));
+    /** No replica can take these words for lost. */
+    const safe = new Set(story.typed);
+    revisions.push(before);
+    for (let step = 0; step < 30; step++) {
+      const person = random.pick(people);
+      const kind = random.pick(['type', 'type', 'mistype', 'delete', 'block', 'pull', 'merge'] as const);
+      const some = () => random.pick(revisions.slice(-8));
+      if (kind === 'type') story.type(person);
+      else if (kind === 'mistype') {
+        safe.add(story.type(person));
+        story.delete(person, story.typed.at(-1)!);
+      } else if (kind === 'delete') story.delete(person, random.pick(story.typed));
+      else if (kind === 'pull') person.draft.change(mergeOf(before, person.draft.value, some()));
+      else if (kind === 'merge') revisions.push(mergeOf(before, some(), some()));
+      else {
+        const [restructurer, deleted] = [random.pick(people.slice(0, restructurers)), story.deleted.size];
+        story.edit(restructurer, random.pick([...Object.values(blockCommands), pressEnter]));
+        for (const word of [...story.deleted].slice(deleted)) safe.add(word);
+        revisions.push(restructurer.draft.value!);
+      }
+      revisions.push(person.draft.value!);
+    }
+    const end = story.end(before);
+    for (const person of people) {
+      person.draft.change(end);
+      expect(clashesOf(person).toSorted(), `seed ${seed}`).toEqual(clashesIn(end).toSorted());
+    }
+    const kept = story.typed.filter((word) => !story.deleted.has(word));
+    return { kept, safe, inText: wordsIn(end.text), inClashes: wordsIn(clashesIn(end)) };
+  }
+
+  it('have each word once, and no needless clash, while one person changes blocks', { timeout }, () => {
+    let clashes = 0;
+    for (let seed = 0; seed < seeds; seed++) {
+      const { inClashes, inText, kept, safe } = play(seed, 1);
+      const found = [...inText, ...inClashes].filter((word) => kept.includes(word));
+      expect(found.sort(), `seed ${seed}`).toEqual(kept);
+      expect(
+        inClashes.filter((word) => safe.has(word)),
+        `seed ${seed}`,
+      ).toEqual([]);
+      clashes += inClashes.length;
+    }
+    expect(clashes).toBeGreaterThan(0);
+  });
+
+  // Two people who replace one block each make a copy of its words.
+  it('have each word while everybody changes blocks', { timeout }, () => {
+    for (let seed = 0; seed < seeds; seed++) {
+      const { inClashes, inText, kept } = play(seed, 3);
+      expect([...inText, ...inClashes], `seed ${seed}`).toEqual(expect.arrayContaining(kept));
+    }
+  });
+});
+
+describe('a merge', () => {
+  it.each(Object.entries(blockCommands))('keeps the words in a block after the command %s', (_, command) => {
+    const { ann, before, ben } = apart();
+    editInTiptap(ann.doc, [1, 0], command);
+    addHam(ben);
+    const merged = mergeOf(before, ann.draft.value, ben.draft.value);
+    expect([merged.text, clashesIn(merged)]).toEqual([ann.draft.value!.text, ham]);
+    expect(mergeOf(before, ben.draft.value, ann.draft.value)).toEqual(merged);
+    ben.draft.change(merged);
+    expect([...ben.clashes.values()]).toEqual([{ sides: ham[0] }]);
+  });
+
+  it('has whole words in their order, without the letters that their author took back', () => {
+    const { ann, before, ben } = apart();
+    makeHeading(ann);
+    typeKeys(ben, 7, ' and sconnes 🫖');
+    editInTiptap(ben.doc, [1, 15], deleting(1));
+    typeKeys(ben, 2, 'ou');
+    expect(clashesIn(mergeOf(before, ann.draft.value, ben.draft.value))).toEqual([['', 'Buouy and scones 🫖']]);
+  });
+
+  it('brings no removed clash back, and lists only the words that were typed since', () => {
+    const { ann, before, ben } = apart();
+    makeHeading(ann);
+    addHam(ben);
+    ann.draft.change(mergeOf(before, ann.draft.value, ben.draft.value));
+    ann.doc.getMap('clashes').clear();
+    expect(clashesIn(mergeOf(before, ann.draft.value, ben.draft.value))).toEqual([]);
+    typeKeys(ben, 15, ' too');
+    expect(clashesIn(mergeOf(before, ann.draft.value, ben.draft.value))).toEqual([['', 'too']]);
+  });
+
+  it('keeps the words beside a plain text too, and passes over records that an editor has made up', () => {
+    const first = openText('Ann', { text: 'Title' });
+    const made = [{ line: 'a', runs: [[1, -1, 'x']] }, ...[0, 1].map((at) => ({ line: 'b', runs: [[1, at, ' ']] }))];
+    for (const [at, lost] of made.entries()) first.doc.getMap('clashes').set(String(at), { lost });
+    const before = writePlan(first).draft.value!;
+    const [ann, ben] = [openText('Ann', before), openText('Ben', before)];
+    makeHeading(ann);
+    addHam(ben);
+    const merged = mergeOf(before, ann.draft.value, ben.draft.value);
+    expect([merged.text, clashesIn(merged)]).toEqual(['Title', ham]);
+  });
+
+  it('is also made of a write that brings a state from before the block was replaced', () => {
+    const { ann, ben } = apart();
+    makeHeading(ann);
+    addHam(ben);
+    const bodies = [{ yjs: ben.draft.value!.yjs }, ann.draft.value].map((body) => Buffer.from(JSON.stringify(body)));
+    const stored = attachCrdtState(bodies[0]!, bodies[1], { always: true, digest });
+    expect(clashesIn(JSON.parse(Buffer.from(stored).toString()))).toEqual(ham);
+  });
+
+  it('is also made by an open text whose provider has brought words that its draft lacks', () => {
+    const { ann, before, ben } = apart();
+    const eve = openText('Eve', before);
+    makeHeading(ann);
+    addHam(ben);
+    applyUpdate(eve.doc, encodeStateAsUpdate(ben.doc), 'provider');
+    eve.draft.change(ann.draft.value!);
+    expect([clashesOf(eve), eve.draft.value]).toEqual([ham, ann.draft.value]);
+  });
+});
+
+it.each(['Ann', 'Ben'])('devices and their node have the same clash when %s was offline', async (away) => {
+  const lone = await LoneNode.withNotes({ strategy: 'multi-leader', resolver: 'text' });
+  async function device(name: string) {
+    const phone = lone.phone('notes');
+    await phone.notes.synced();
+    const draft = phone.notes.draft('a');
+    await draft.ready;
+    return { ...phone, draft, doc: new SharedText(draft, { author: () => name }).doc };
+  }
+  const ann = writePlan(await device('Ann'));
+  await ann.draft.flush();
+  await ann.notes.sent();
+  const ben = await device('Ben');
+  const [offline, online] = away === 'Ann' ? [ann, ben] : [ben, ann];
+  await offline.offline(async () => {
+    makeHeading(ann);
+    addHam(ben);
+    await Promise.all([ann.draft.flush(), ben.draft.flush()]);
+    await online.notes.sent();
+  });
+  await offline.notes.sent();
+  await expect.poll(async () => (await lone.sidesOf<object>('a')).map(clashesIn), soon).toEqual([ham]);
+  for (const person of [ann, ben]) await expect.poll(() => clashesOf(person), soon).toEqual(ham);
+});
+
+describe.each([true, false])('live editing (history: %s)', (history) => {
+  /** An editor whose edits go to the node only when the test sends them, and which gets no edits of others. */
+  function delayed({ doc: from, provider }: LiveEditor) {
+    const doc = new Doc();
+    applyUpdate(doc, encodeStateAsUpdate(from));
+    const updates: Uint8Array[] = [];
+    doc.on('update', (update: Uint8Array) => updates.push(update));
+    function send() {
+      for (const update of updates.splice(0)) {
+        const message = createEncoder();
+        writeVarUint(message, messageSync);
+        writeUpdate(message, update);
+        provider.ws!.send(toUint8Array(message));
+      }
+    }
+    return { doc, send };
+  }
+
+  async function together(worlds?: Awaited<ReturnType<typeof openTwo>>) {
+    const world = worlds?.[0] ?? (await open());
+    const ann = world.edit('a');
+    if (!history) ann.doc.getMap('tercet:settings').set('history', false);
+    writePlan(ann);
+    await expect.poll(() => world.stored('a'), soon).toMatchObject({ text: 'Plan\nBuy tea' });
+    const ben = (worlds?.[1] ?? world).edit('a');
+    await expect.poll(() => linesShownBy(ben.doc), soon).toEqual(['Plan', 'Buy tea']);
+    async function expectEverywhere(clashes: readonly (readonly string[])[]) {
+      await expect.poll(async () => clashesIn(await world.stored('a')), soon).toEqual(clashes);
+      for (const editor of [ann, ben]) await expect.poll(() => clashesOf(editor), soon).toEqual(clashes);
+    }
+    /** The node has stored the heading, and has dropped what it may of the paragraph. */
+    const storedHeading = () =>
+      expect.poll(async () => atob((await world.app.request('GET', '/pages/a')).json.yjs), soon).toContain('heading');
+    return { ann, ben, expectEverywhere, storedHeading, world };
+  }
+
+  it('keeps the words of an editor that returns after the block was replaced', async () => {
+    const { ann, ben, expectEverywhere, storedHeading } = await together();
+    ben.provider.disconnect();
+    makeHeading(ann);
+    typeKeys(ben, 7, ' and spam');
+    editInTiptap(ben.doc, [1, 12], deleting(2));
+    typeKeys(ben, 12, 'h');
+    await storedHeading();
+    ben.provider.connect();
+    await expectEverywhere(ham);
+  });
+
+  it('keeps the words when the editor that has replaced the block returns', async () => {
+    const { ann, ben, expectEverywhere, world } = await together();
+    ann.provider.disconnect();
+    makeHeading(ann);
+    typeKeys(ben, 7, 'pots');
+    await expect.poll(() => world.stored('a'), soon).toMatchObject({ text: 'Plan\nBuy teapots' });
+    ann.provider.connect();
+    await expectEverywhere([['', 'teapots']]);
+  });
+
+  it.each([1, 2])('unites the keys that were on their way, at %i nodes', async (nodes) => {
+    const { ann, ben, expectEverywhere } = await together(nodes === 2 ? await openTwo({}) : undefined);
+    const [slowAnn, slowBen] = [delayed(ann), delayed(ben)];
+    makeHeading(slowAnn);
+    typeKeys(slowBen, 7, ' and');
+    slowBen.send();
+    slowAnn.send();
+    typeKeys(slowBen, 11, ' ham');
+    slowBen.send();
+    await expectEverywhere(ham);
+  });
+
+  it('keeps the words of a stored revision when the heading is not stored yet', async () => {
+    const world = await open({ limits: { pauseMs: 60_000, waitMsMax: 60_000 } });
+    const ben = writePlan(openText('Ben', undefined, { history }));
+    const { rev } = (await world.app.request('PUT', '/pages/a', ben.draft.value)).json;
+    const [ann, eve] = [world.edit('a'), world.edit('a')];
+    await expect.poll(() => linesShownBy(ann.doc), soon).toHaveLength(2);
+    makeHeading(ann);
+    await expect.poll(() => String(blocksOf(eve.doc)), soon).toContain('heading');
+    addHam(ben);
+    await world.app.request('PUT', '/pages/a', { ...ben.draft.value, _rev: rev });
+    await expect.poll(() => clashesOf(eve), soon).toEqual(ham);
+  });
+
+  it('makes no clash of words that the deleter had seen before the node had them', async () => {
+    const { ben, expectEverywhere, world } = await together();
+    const slowBen = delayed(ben);
+    addHam(slowBen);
+    const early = delayed({ ...ben, doc: slowBen.doc });
+    editInTiptap(early.doc, [1, 0], blockCommands.delete);
+    early.send();
+    slowBen.send();
+    editInTiptap(slowBen.doc, [0, 4], typing('s'));
+    slowBen.send();
+    await expect.poll(() => world.stored('a'), soon).toMatchObject({ text: 'Plans' });
+    await expectEverywhere([]);
+  });
+});
