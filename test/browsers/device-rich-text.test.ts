@@ -34,7 +34,7 @@ async function site(database: string): Promise<string> {
     import { SharedText } from './src/sdk/device/text/text.ts';
     const user = location.hash.slice(1);
     const credentials = { name: user === 'live' ? 'ann' : user, password: '${password}' };
-    let text = { doc: new Doc() };
+    let text = { doc: new Doc(), makeRich() {} };
     if (user === 'live') {
       const base = '${url}/' + ${name} + '/_collaborate';
       const authorization = 'Basic ' + btoa(credentials.name + ':' + credentials.password);
@@ -134,6 +134,29 @@ it('merges what two people type into Tiptap offline, finds their words, and name
   await shown(ben, 'draft.value.text').toBe(`${merged} today`);
   await ben.evaluate('text.restore(1)');
   for (const page of [ann, ben, live]) await shown(page, html).toBe(first);
+}, 120_000);
+
+it('converts a plain text on two devices, and lists the words of a paragraph that became a heading', async () => {
+  const { name, remote } = await world.database({ strategy: 'multi-leader', resolver: 'text' });
+  const { rev } = await remote.put({ _id: 'a', text: 'Plan\n\nBuy tea' });
+  const url = await site(name);
+  const [ann, ben] = [await visit(`${url}/#ann`), await visit(`${url}/#ben`)];
+  for (const page of [ann, ben]) {
+    await page.getByText('tea').click();
+    expect(await page.evaluate(html)).toBe('<p>Plan</p><p></p><p>Buy tea</p>');
+    expect(await page.evaluate('draft.flush().then(() => draft.value._rev)')).toBe(rev);
+    await page.context().setOffline(true);
+  }
+  await typeAt(ann, 9, '## ');
+  await typeAt(ben, 5, 's');
+  await typeAt(ben, 14, 'two ');
+  for (const page of [ann, ben]) await page.evaluate('draft.flush()');
+  for (const page of [ann, ben]) await page.context().setOffline(false);
+  await expect.poll(async () => (await remote.get('a'))?.text).toBe('Plans\nBuy tea');
+  for (const page of [ann, ben]) {
+    await shown(page, html).toBe('<p>Plans</p><p></p><h2>Buy tea</h2>');
+    await shown(page, '[...text.clashes.values()]').toEqual([{ sides: ['', 'two tea'] }]);
+  }
 }, 120_000);
 
 function marked(words: string, marks: object): XmlElement {

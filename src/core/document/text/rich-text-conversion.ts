@@ -113,15 +113,15 @@ export function reviveRichTextConversion(joined: Doc, sides: readonly YjsJoinSid
     }
 }
 
-/** Whether {@link settleRichTextConversions} has work to do. */
-export function hasUnsettledRichTextConversion(doc: Doc): boolean {
+/** Whether {@link resolveRivalConversions} has work to do. */
+export function hasRivalOfConversion(doc: Doc): boolean {
   const { length } = richTextConversionsOf(doc);
   return length > 1 || (length === 1 && hasRichTextFlag(doc) && doc.getText(yjsTextKey).length > 0);
 }
 
 /** Rule 2. Words that an editor of plain text has typed beside a conversion join that clash, because no reader would see them. */
-export function settleRichTextConversions(doc: Doc, digest: DigestFunction): void {
-  if (!hasUnsettledRichTextConversion(doc)) return;
+export function resolveRivalConversions(doc: Doc, digest: DigestFunction): void {
+  if (!hasRivalOfConversion(doc)) return;
   const before = wordsOfRichText(doc).split('\n');
   for (const author of richTextConversionsOf(doc).slice(1)) takeBackRichTextConversion(doc, author);
   const kept = new Set(wordsOfRichText(doc).split('\n'));

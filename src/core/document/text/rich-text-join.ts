@@ -13,11 +13,7 @@ import {
   type YjsJoinSide,
 } from './lost-words.ts';
 import { richTextFragmentNamesOf } from './rich-text.ts';
-import {
-  hasUnsettledRichTextConversion,
-  reviveRichTextConversion,
-  settleRichTextConversions,
-} from './rich-text-conversion.ts';
+import { hasRivalOfConversion, resolveRivalConversions, reviveRichTextConversion } from './rich-text-conversion.ts';
 
 /** Adds the edits of other states to a document. */
 export function joinYjsDocsInto(doc: Doc, others: readonly Doc[], digest: DigestFunction): void {
@@ -37,10 +33,10 @@ function hasBlocks(doc: Doc): boolean {
 /** For a document that has taken the edits of others already. */
 export function repairRichText(doc: Doc, lost: readonly LostWords[], digest: DigestFunction): void {
   recordLostWords(doc, lost, digest);
-  settleRichTextConversions(doc, digest);
+  resolveRivalConversions(doc, digest);
 }
 
 /** Whether the records or conversions of several replicas have met in the document. */
 export function needsRichTextRepair(doc: Doc): boolean {
-  return hasLineWithSeveralLostWordRecords(doc) || hasUnsettledRichTextConversion(doc);
+  return hasLineWithSeveralLostWordRecords(doc) || hasRivalOfConversion(doc);
 }
