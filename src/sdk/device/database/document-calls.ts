@@ -91,7 +91,7 @@ export function createDeviceDocumentCalls<Body extends object>(
   }
 
   /** The wait for a first sync comes before the queue, where it would use up the deadlines of later calls. */
-  async function inTurn<Result>(id: string, call: Call, work: () => Promise<Result>): Promise<Result> {
+  async function enqueue<Result>(id: string, call: Call, work: () => Promise<Result>): Promise<Result> {
     checkDeviceDocumentId(id);
     checkDeviceCallOptions(call);
     await waitForDocument(database, view, id, call);
@@ -139,7 +139,7 @@ export function createDeviceDocumentCalls<Body extends object>(
 
     update(id, change, options = {}) {
       const store = database.writer();
-      return inTurn(id, options, async () => {
+      return enqueue(id, options, async () => {
         for (;;) {
           checkDeviceCallOptions(options);
           const now = readDeviceDocument(database, await entryOf(id));
@@ -163,7 +163,7 @@ export function createDeviceDocumentCalls<Body extends object>(
       checkDocumentIsJson(given);
       const patch = rethrowAsRequestError(() => parsePatch(JSON.parse(JSON.stringify(given ?? null))));
       const store = database.writer();
-      return inTurn(id, options, async () => {
+      return enqueue(id, options, async () => {
         for (;;) {
           const [winner] = deviceEntryLiveLeaves(await entryOf(id));
           if (!winner) throw documentNotFoundError(id);
