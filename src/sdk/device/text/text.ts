@@ -50,6 +50,7 @@ import {
   predatesTextErasure,
 } from '../../../core/document/text/text-erasures.ts';
 import { isTextFieldMergeable, mergeTextFields } from '../../../core/document/text/text-merge.ts';
+import { textMergeFunctions } from '../../../core/document/text/text-merge-rule.ts';
 import { yjsTextKey } from '../../../core/document/text/text-pieces.ts';
 import { listRevisionsMergedIntoText, recordInferredTextEdit } from '../../../core/document/text/text-provenance.ts';
 import {
@@ -66,12 +67,15 @@ import { unionYjsSnapshots } from '../../../core/document/text/yjs-snapshots.ts'
 import { failure } from '../../../core/errors/errors.ts';
 import { portableDigest128 } from '../../client/ids/sha256.ts';
 import type { Conflict } from '../../client/types/client-types.ts';
+import { providedTextRule } from '../ports/provided-text-rule.ts';
 import { TextAuthorshipRecorder, TextRestoreTransactionOrigin } from './authorship-recorder.ts';
 import { EditorDoc } from './editor-doc.ts';
 import { hasDeletedStoredContent } from './outdated-docs.ts';
 import { RichTextView } from './rich-text-view.ts';
 
 export type { Change, Version };
+
+providedTextRule.functions = textMergeFunctions;
 
 export interface TextMembers {
   readonly text?: string;
