@@ -6,6 +6,7 @@
  * 2. `labels` has each certain item once, unless somebody may have removed it. It has no item that was certainly removed.
  * 3. `status` is a value that no certain write has replaced, or has clearly followed.
  * 4. No conflict stays, unless PouchDB may have passed a revision on. Even then no side counts a difference twice.
+ * 5. A status that a device wrote before its first sync may stand in a side of its own, which has all votes and labels.
  */
 
 import { BrokenPromise, type Excuse } from './broken-promise.ts';
@@ -45,6 +46,8 @@ export class Card {
   hasRelay = false;
   readonly #name: string;
   readonly #count: (excuse: Excuse) => void;
+  /** The values of rule 5. */
+  readonly blindStatuses = new Set<string | undefined>();
   readonly #tried: Tried[] = [];
 
   constructor(name: string, count: (excuse: Excuse) => void) {
@@ -61,14 +64,18 @@ export class Card {
   judge(leaves: readonly Revision[]): void {
     const sides: readonly CardRevision[] = leaves.filter(({ _id }) => _id === cardId);
     const possible = this.#tried.filter(({ write }) => write.outcome !== 'refused');
-    const isWhole = sides.length <= 1;
+    const isBlind = ({ status }: CardRevision) => sides.length > 1 && this.blindStatuses.has(status);
+    const isWhole = sides.filter((side) => !isBlind(side)).length <= 1;
     if (!isWhole && !this.hasRelay) this.#fail('a conflict', sides);
     if (!isWhole) this.#count('PouchDB passed a revision on without its tallies');
     const certain = possible.filter(({ write }) => isWhole && write.outcome === 'acknowledged' && !write.excuse);
+    const timed = certain.filter(
+      (each) => !sides.some((side) => isBlind(side) && each.kind === 'status' && each.value === side.status),
+    );
     for (const side of sides.length > 0 ? sides : [{ _id: cardId }]) {
       if (!isPossibleSum(side, possible, certain)) this.#fail('a wrong sum', sides);
       if (!isPossibleSet(side, possible, certain)) this.#fail('wrong labels', sides);
-      if (!isPossibleStatus(side, possible, certain)) this.#fail('a wrong status', sides);
+      if (!isBlind(side) && !isPossibleStatus(side, possible, timed)) this.#fail('a wrong status', sides);
     }
   }
 

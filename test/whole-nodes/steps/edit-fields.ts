@@ -80,6 +80,7 @@ async function editOnDevice(world: World, random: SeededRandom, database: Databa
   if (replica.sync.state === 'connecting' && random.chance(0.5)) await world.time.wait(300);
   const read = ((await replica.get(cardId)) ?? { _id: cardId }) as CardRevision;
   const { change, told, write } = begin(random, database, read);
+  if (change.kind === 'status' && !replica.sync.isFilled) database.card.blindStatuses.add(change.value);
   const result = await orError(patchOf(replica, read, change) ?? replica.put(applyCardChange(read, change)));
   if (result instanceof Error) database.documents.end(write, 'refused');
   else expectSynced(write);
