@@ -48,6 +48,19 @@ describe.each(strategies)('in a %s database', (strategy) => {
     await expectEverywhere(shows, [ann, ben], { votes: 15, labels: ['red'] });
   });
 
+  it('a card that is written anew gets nothing from the tombstone of another deleter', async () => {
+    const { name, remote, shows } = await world.board({ strategy, fields }, { votes: 0 });
+    const ben = await world.person(name);
+    await ben.edit(() => ({ labels: ['deleted'] }));
+    await remove(ben);
+    for (const col of ['todo', 'doing', 'done']) await remote.patch('a', { set: { col } });
+    await removeCard(remote);
+    await syncAll(ben);
+    await remote.put({ _id: 'a', votes: 0 });
+    await world.node.databases.get(name).conflictsSettled();
+    await expectEverywhere(shows, [ben], { votes: 0 });
+  });
+
   describe.each(['deletion', 'edit'])('under `_deleted: latest`, if the %s arrives first,', (first) => {
     it.each(['deletion', 'edit'])('the later %s wins', async (later) => {
       const { name, shows } = await world.board({ strategy, fields: latest }, { votes: 0, col: 'todo' });

@@ -8,6 +8,9 @@
  * Tallies count each edit once, so the tombstone stays a leaf and may be joined again and again.
  */
 
+import { revisionWithAncestors } from '../graph/ancestors.ts';
+import { generationOf, type RevisionId } from '../graph/revision.ts';
+import { findRevisionGraphNode, type RevisionGraph } from '../graph/revision-graph.ts';
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { isJsonObject, type JsonObject } from '../json/json-values.ts';
 import { exceedsJsonDepth } from '../json/nesting.ts';
@@ -56,6 +59,17 @@ export function withCounts<Side extends VersionedField>(
     .filter(({ counts }) => counts)
     .filter((each) => knowsBirthOf(each, side.vector) || knowsBirthOf(side.vector, each));
   return related.map(readCounts).reduce<Side>((own, other) => joinCounts(own, other, scope), side);
+}
+
+/** Whether the leaf comes from another deletion than this tombstone, or may do so by a history that is forgotten. */
+export function wasWrittenAnew(graph: RevisionGraph, leaf: RevisionId, tombstone: RevisionId): boolean {
+  const shared = revisionWithAncestors(graph, tombstone);
+  for (let each = leaf; !shared.has(each) && generationOf(each) > 1; ) {
+    const node = findRevisionGraphNode(graph, each);
+    if (node?.parents[0] === undefined || node.deleted) return true;
+    each = node.parents[0];
+  }
+  return false;
 }
 
 function knowsBirthOf(own: FieldVersions, { born }: FieldVersions): boolean {

@@ -34,7 +34,7 @@ import {
   type ResolvableLeaf,
 } from './conflict-resolution.ts';
 import { withFewHeads } from './crowded-heads.ts';
-import { encodeTombstoneVersions, withCounts } from './deleted-counts.ts';
+import { encodeTombstoneVersions, wasWrittenAnew, withCounts } from './deleted-counts.ts';
 import { deletionsOfDocument, findPrevailingDeletion, readTombstones, type Tombstone } from './deletions.ts';
 import {
   type FieldMergeOptions,
@@ -102,9 +102,7 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   const live = leaves.filter(({ deleted }) => !deleted).sort(compareLeavesByWinnerRule);
   const tombstones = live.length > 0 ? readTombstones(leaves, history) : [];
   const deletion = deletionOfAll(live, tombstones, history);
-  const counted = deletionsOfDocument(input.omitsDeletedCounts ? [] : tombstones).flatMap(({ vector }) =>
-    vector.counts ? vector : [],
-  );
+  const counted = deletionsOfDocument(input.omitsDeletedCounts ? [] : tombstones).filter(({ vector }) => vector.counts);
   if (deletion || (live.length < 2 && counted.length === 0)) return () => deletion ?? { kind: 'settled' };
   const defaults = supersededDefaultsAmong(live.map(({ revision }) => revision));
   if (defaults.length > 0) return () => endOf(defaults, input);
@@ -151,8 +149,12 @@ function deletionOfAll(
   return { kind: 'merged', revision: revisionOf(parents, next, history) };
 }
 
-function withDeletedCounts(side: Side, counted: readonly FieldVersions[], { rules }: DocumentHistoryReader): Side {
-  const joined = withCounts(side, counted, rules);
+/** A document that somebody has written anew must get nothing of the deleted one. */
+function withDeletedCounts(side: Side, counted: readonly Tombstone[], { graph, rules }: DocumentHistoryReader): Side {
+  const concurrent = counted.flatMap(({ leaf, vector }) =>
+    wasWrittenAnew(graph, side.leaf.revision, leaf.revision) ? [] : vector,
+  );
+  const joined = withCounts(side, concurrent, rules);
   if (joined === side) return side;
   return { ...joined, stored: side.stored === side.vector ? joined.vector : side.stored, hasDeletedCounts: true };
 }
