@@ -3,6 +3,7 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RevisionId } from '../../src/core/document/graph/revision.ts';
+import { withoutDeletedCounts } from '../../src/core/document/merge/deleted-counts.ts';
 import { FieldWriteIdAllocator } from '../../src/core/document/merge/edit-field-versions.ts';
 import { sha256Digest128 as digest } from '../../src/core/runtime/digest.ts';
 import { encodeRevisionDelta } from '../../src/core/sync/revision-delta.ts';
@@ -209,4 +210,20 @@ describe('a delta', () => {
       expect((await push([{ ...row, ...wrong }])).status, JSON.stringify(wrong).slice(0, 200)).toBe(400);
     expect(replicaOf(name).readSynced('a').history).toBe(rev);
   });
+});
+
+it('takes a delta against a tombstone as readers see it, so that no checksum tells of its counts', async () => {
+  const name = await newDatabase();
+  await ask(`PUT /${name}/_replication`, { fields: { labels: 'set' } });
+  const { rev: first } = (await ask(`PUT /${name}/tea`, { labels: ['secret'] })).json;
+  const { rev } = (await ask(`DELETE /${name}/tea?rev=${first}`)).json;
+  const { marks } = (await ask(`POST /${name}/_bulk_get?origins=true`, { docs: [{ id: 'tea' }] })).json.results[0]
+    .docs[0].origin;
+  expect(marks).toContain('secret');
+  const base = { rev, body: '{}', marks: withoutDeletedCounts(marks) };
+  const _delta = encodeRevisionDelta(base, { body: '{}', marks: base.marks }, digest);
+  const docs = [{ _id: 'tea', _rev: `3-${'c'.repeat(32)}`, _delta }];
+  expect((await ask(`POST /${name}/_bulk_docs`, { new_edits: false, docs, device: { user: 'root' } })).json).toEqual(
+    [],
+  );
 });

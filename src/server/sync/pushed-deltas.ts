@@ -13,6 +13,7 @@
 import type { RevisionPath } from '../../core/document/document.ts';
 import { generationOf, parseRevision, type RevisionId, revisionDigestOf } from '../../core/document/graph/revision.ts';
 import { isJsonObject, type JsonObject, keysInSourceOrder } from '../../core/document/json/json-values.ts';
+import { withoutDeletedCounts } from '../../core/document/merge/deleted-counts.ts';
 import { assert, failure, type TercetError } from '../../core/errors/errors.ts';
 import { concatBuffersYielding } from '../../core/runtime/concat-buffers.ts';
 import { sha256Digest128 } from '../../core/runtime/digest.ts';
@@ -139,7 +140,8 @@ async function readBase(database: Database, { delta, id, rest }: DeltaRow): Prom
   const base = (needsPath ? undefined : read({})) ?? read({ revision, path: needsPath });
   if (base === undefined) return undefined;
   const { body, path = { start: generationOf(revision), ids: [revisionDigestOf(revision)] } } = base;
-  return { body: decoder.decode(body), marks: database.fieldVersionsOf(base), path };
+  // Whether a checksum matches would tell a sender of the counts, piece by piece.
+  return { body: decoder.decode(body), marks: withoutDeletedCounts(database.fieldVersionsOf(base)), path };
 }
 
 /** A delta that inserts more than a document may have is not worth its checksum. Sent whole, the revision gets its true refusal. */
