@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest';
 import type { Database } from '../../src/sdk/client/client.ts';
-import { memoryStorage, type Settings } from '../../src/sdk/device/device.ts';
+import { type DeviceStorage, memoryStorage, type Settings, StorageFullError } from '../../src/sdk/device/device.ts';
 import {
   type Card,
   type Cards,
@@ -137,6 +137,20 @@ describe.each(databases)('under %j', (settings) => {
     expect(await sidesOf(remote)).toMatchObject([{ title: 'CHF' }, { title: 'EUR' }]);
   });
 
+  it('a save from a default that the sync has taken back replaces no other value', async () => {
+    const { name, remote } = await world.board(settings, { title: 'CHF', col: 'dark', votes: 4 });
+    const ben = await world.person(name, { isNew: true });
+    const seen = await ben.tab(noNetwork, (cards) => seed(cards).then(() => cards.get('a')));
+    await ben.sync();
+    world.letTimePass();
+    await ben.tab(noNetwork, (cards) => cards.save(seen!, { title: 'USD' }));
+    expect(await ben.sync()).toEqual([]);
+    await world.node.databases.get(name).conflictsSettled();
+    const sides = await sidesOf(remote);
+    expect(sides[0]).toMatchObject({ col: 'dark', votes: 4 });
+    expect(sides.map((side) => side?.title)).toContain('USD');
+  });
+
   it('a new device that creates and deletes a document deletes no other one', async () => {
     const { ben, shows } = await household();
     await ben.tab(noNetwork, async (cards) => cards.remove(await cards.put(defaults)));
@@ -154,6 +168,27 @@ it('counts the votes of two new devices from the same defaults', async () => {
   }
   for (const person of people) await person.sync();
   await shows({ title: 'EUR', col: 'light', votes: 8 });
+});
+
+it('a full device sends its edits unasked, but no default', async () => {
+  const { name, remote } = await world.board({});
+  await remote.remove((await remote.get('a'))!);
+  const inner = memoryStorage();
+  let isFull = false;
+  const pages: DeviceStorage['pages'] = (range, decide) =>
+    inner.pages(range, (found) => {
+      const write = decide(found);
+      if (write && isFull) throw new StorageFullError();
+      return write;
+    });
+  const { notes, offline } = world.phone(name, { storage: { ...inner, pages } });
+  await offline(async () => {
+    await notes.seed([{ _id: 'a' }]);
+    await notes.put({ _id: 'b' });
+    isFull = true;
+  });
+  await expect.poll(() => remote.get('b'), soon).toBeDefined();
+  expect(await remote.get('a')).toBeUndefined();
 });
 
 it('sends the files of a default, and refuses one that could not be the same on all devices', async () => {

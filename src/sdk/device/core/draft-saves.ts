@@ -17,6 +17,7 @@
 import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
 import { buildRevisionGraph, revisionGraphNodeOf } from '../../../core/document/graph/revision-graph.ts';
 import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
+import { isDefaultRevision } from '../../../core/document/merge/yielding-roots.ts';
 import { parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
 import { contextOfDocument } from './document-context.ts';
@@ -279,6 +280,9 @@ function editOfSeen(
   const first = lastSaveIn(entry, saving) && recordsFieldVersions(context) && earlier?.first;
   const rest = first && mergedInto(first, { seen: withValuesOf(seen, first, context), wanted }, context);
   const body = unrounded(rest || wanted, source?.body);
+  // The sync has taken the default back, because its id was used. As its edit, the save would let the other defaults win.
+  if (present && rev && isDefaultRevision(rev) && !entry.history.includes(rev))
+    return { parents: [], yields: 'edited_default', body, attachments: source?.attachments };
   return { parents: rev ? [rev] : [], body, attachments: source?.attachments, draft: step?.[0] };
 }
 
