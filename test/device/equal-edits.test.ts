@@ -1,6 +1,8 @@
 /** Edits that equal another edit, or an earlier value, must stay like any other, and equal sides must bother nobody. */
 
 import { expect, it } from 'vitest';
+import { deriveRevisionId, type RevisionId } from '../../src/core/document/graph/revision.ts';
+import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
 import { collect } from '../client/scene.ts';
 import { LoneNode } from './lone-node.ts';
 import { pullsOnly, strategies } from './ruled-world.ts';
@@ -71,6 +73,25 @@ it.each(strategies)('leaves one side of equal edits, also for plain HTTP: %s', a
   expect(await collect(ben.notes.conflicts())).toEqual([]);
 });
 
+it.each(strategies)('joins equal sides although a function forbids edits that change nothing: %s', async (strategy) => {
+  const { world, values, atNode } = await openNotes({ strategy });
+  const validate_doc_update = `function (doc, old) {
+    if (old && doc.n !== old.n + 1) throw { forbidden: 'Count up.' };
+  }`;
+  await world.post('/notes', { _id: '_design/rules', validate_doc_update });
+  await atNode.put({ _id: 'job', n: 0 });
+  const ann = world.phone('notes');
+  await ann.notes.synced();
+  await ann.offline(async () => {
+    await ann.notes.update('job', patch({ n: 1 }));
+    await atNode.update('job', patch({ n: 1 }));
+  });
+  await expect.poll(() => ann.notes.synced().then(values)).toEqual([1]);
+  await ann.notes.update('job', patch({ n: 2 }));
+  await ann.notes.sent();
+  expect([await values(), ann.notes.sync.refused]).toEqual([[2], []]);
+});
+
 /** Equal sides at the node, whose authors have gone. */
 async function withUnjoinedSides() {
   const { world, values } = await openNotes();
@@ -89,6 +110,23 @@ it('shows no conflict between equal sides of other people, and an edit follows b
   await ann.notes.update('job', patch({ n: 2 }));
   await ann.notes.sent();
   expect(await values()).toEqual([2]);
+});
+
+it.each([
+  [1, [1]],
+  [2, [1, 1]],
+])('takes a join of equal sides unasked only with their content: %i', async (n, left) => {
+  const { values, world } = await withUnjoinedSides();
+  await world.post('/notes', {
+    _id: '_design/rules',
+    validate_doc_update: `function () { throw { forbidden: 'No.' }; }`,
+  });
+  const parents = ['2-b', '2-a'] as RevisionId[];
+  const body = Buffer.from(JSON.stringify({ n }));
+  const rev = deriveRevisionId({ parents, body, deleted: false, attachmentDigests: [] }, sha256Digest128);
+  const docs = [{ _id: 'job', n, _revisions: { start: 3, ids: [rev.slice(2), 'b', 'o'] } }];
+  await world.post('/notes/_bulk_docs', { new_edits: false, docs, device: { merges: { [rev]: { parents } } } });
+  expect(await values()).toEqual(left);
 });
 
 it('deletes only the side that a program names, if that is not the shown one', async () => {

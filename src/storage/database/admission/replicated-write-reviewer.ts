@@ -7,14 +7,20 @@
  */
 
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
-import { findRevisionGraphNode, revisionGraphNodeOf } from '../../../core/document/graph/revision-graph.ts';
+import {
+  findRevisionGraphNode,
+  isLeafRevision,
+  revisionGraphNodeOf,
+} from '../../../core/document/graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../../../core/document/graph/tree-projection.ts';
 import type { ResolvableLeaf } from '../../../core/document/merge/conflict-resolution.ts';
+import type { RevisionBodyAndAttachments } from '../../../core/document/merge/field-versions.ts';
 import {
   findBorrowedRevisions,
   type PushedRevision,
   pushedAncestorsOf,
 } from '../../../core/document/merge/pushed-revision.ts';
+import { hasSameContent } from '../../../core/document/same-content.ts';
 import { failure, TercetError, toUnknownOutcomeError } from '../../../core/errors/errors.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import { isDamagedDataError } from '../../store/damaged-values.ts';
@@ -152,6 +158,10 @@ export class ReplicatedWriteReviewer {
         : [];
     const needed = parent ? [parent, ...named.filter((each) => !hasContent(each))] : [];
     const request = this.#requestOf(batch, head, [...needed, ...named, ...borrowed]);
+    // Under a rule, equal sides may differ in their votes or times.
+    const hasRule = this.#database.mergesFields || this.#database.resolver() === 'last-write-wins';
+    if (!hasRule && joinsEqualSides(arrival, content, head, request.leaves))
+      return { ...withCheckedFieldVersions(arrival, undefined), passed: functions };
     const { attachments, body } = content;
     const pushed = { attachments, body, deleted, path, fieldVersions, parent, named, borrowed };
     return judgePushedRevision({
@@ -194,6 +204,23 @@ export class ReplicatedWriteReviewer {
 
 function mayBeMerge(arrival: ReplicatedRevision): boolean {
   return arrival.marks !== undefined || (arrival.parents?.length ?? 0) > 1 || isDerivedTombstone(arrival);
+}
+
+/** A join of the winner with equal sides changes nothing that a function could judge, and one that demands a change would refuse it. */
+function joinsEqualSides(
+  arrival: ReplicatedRevision,
+  content: RevisionBodyAndAttachments,
+  { graph }: DocumentHead,
+  stored: readonly ResolvableLeaf[],
+): boolean {
+  const { deleted, marks: fieldVersions, parents = [] } = arrival;
+  const [parent, ...older] = pushedAncestorsOf(arrival);
+  const isLeaf = (revision: RevisionId) => isLeafRevision(graph, revision);
+  const isEqual = (revision: RevisionId) =>
+    stored.some((leaf) => leaf.revision === revision && !leaf.deleted && hasSameContent(leaf, content));
+  if (deleted || fieldVersions !== undefined || new Set(parents).size < 2) return false;
+  if (parent !== graph.leaves[0]!.revision || older.some(isLeaf)) return false;
+  return [parent, ...parents].every((each) => isLeaf(each) && isEqual(each));
 }
 
 function isDerivedTombstone(arrival: ReplicatedRevision): boolean {
