@@ -9,6 +9,7 @@
  *     purged, outside the selector, or a forgotten deletion   →  it goes
  *     the end of a side that added nothing to another one     →  it goes, and the rule decides anew
  *     made on this device                                     →  it is sent again
+ *     another device's default                                →  it goes
  *     made by somebody else                                   →  it is kept in `refused` as `lost`, until a node has it or the app decides
  *
  * Another person's version is not sent unasked. It would get this person's name, this person may not be allowed to write it, and
@@ -26,6 +27,7 @@ import {
   type RevisionGraph,
 } from '../../../core/document/graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../../../core/document/graph/tree-projection.ts';
+import { isDefaultRevision } from '../../../core/document/merge/yielding-roots.ts';
 import {
   formatRevisionHistory,
   parseRevisionHistory,
@@ -64,8 +66,8 @@ export function reconcileLostRevisions(
     // The side that has its content may be lost too. Alone, this tombstone would delete the document.
     if (looksLikeDerivedTombstone(rev)) isParty ||= version?.isOwn;
     else if (version?.isOwn && !purged) own.push(rev);
-    // A deletion matters only while the node shows the document.
-    else if (!deleted || sides > 0) {
+    // A deletion matters only while the node shows the document. A default is nobody's loss, and the app seeds it again.
+    else if (deleted ? sides > 0 : !isDefaultRevision(rev)) {
       const history = encodeLeafHistory(ours, leaf);
       const base = (history.split(' ').slice(1) as RevisionId[]).find((each) => !lacks(each));
       refused.push({

@@ -26,14 +26,14 @@ export async function seedDeviceDatabase<Body>(
   for (const { body } of defaults) await checkBodyInView(view, body);
   await Promise.all(defaults.map(({ id }) => waitForDocument(database, view, id, call)));
   await store(async (replica) => {
-    const missing = defaults.filter(({ id }) => isUnused(replica.pages.entry(id)));
+    const missing = defaults.filter(({ id }) => isUnused(replica.pages.entry(id), database));
     if (missing.length === 0) return;
     const stubs = await Promise.all(missing.map((each) => storeAttachmentContents(replica, each)));
     await replica.change((pages, context) => ({
       entries: missing.flatMap(({ body, id }, at) => {
         const entry = pages.entry(id);
         const edit = { parents: [], body, attachments: stubs[at], yields: 'default' } as const;
-        return isUnused(entry) ? applyDeviceEdit({ ...entry, cut: blindCut }, edit, context).entry : [];
+        return isUnused(entry, database) ? applyDeviceEdit({ ...entry, cut: blindCut }, edit, context).entry : [];
       }),
     }));
   });
@@ -48,7 +48,9 @@ function parseDefault(document: New<object>): IncomingDocumentWrite {
   return incoming;
 }
 
-/** A default that a node has refused would be refused at each start of the app. */
-function isUnused({ history, refused }: DeviceDocumentEntry): boolean {
-  return !history && !refused?.length;
+function isUnused<Body>(entry: DeviceDocumentEntry, { link }: OpenedDeviceDatabase<Body>): boolean {
+  const { history, isGoneAtNode, refused, sequence } = entry;
+  const hasLeftSelector = link.selector !== undefined && sequence !== undefined && !isGoneAtNode;
+  // A default that a node has refused would be refused at each start of the app.
+  return !history && !hasLeftSelector && !refused?.length;
 }
