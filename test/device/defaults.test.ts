@@ -151,6 +151,36 @@ describe.each(databases)('under %j', (settings) => {
     expect(sides.map((side) => side?.title)).toContain('USD');
   });
 
+  it('a form that goes on saving an early creation replaces no value', async () => {
+    const { name, remote } = await world.board(settings, { title: 'CHF', col: 'dark' });
+    world.letTimePass();
+    const { notes, offline } = world.phone(name);
+    await offline(() => notes.put({ _id: 'a', title: 'EUR' }));
+    const seen = (await notes.get('a'))!;
+    for (const text of ['x', 'xy', 'xyz']) {
+      await notes.synced();
+      await notes.save(seen, { text });
+    }
+    await notes.synced();
+    await world.node.databases.get(name).conflictsSettled();
+    expect((await sidesOf(remote)).map((side) => side?.title).sort()).toEqual(['CHF', 'EUR']);
+  });
+
+  it('the retry of a refused early creation replaces no value', async () => {
+    const { name, remote } = await world.board(settings, { title: 'CHF' });
+    const rules = { _id: '_design/rules', validate_doc_update: `function () { throw { forbidden: 'No.' }; }` };
+    const { rev } = (await world.post(`/${name}`, rules)) as { rev: string };
+    const ben = await world.person(name, { isNew: true });
+    await ben.tab(noNetwork, (cards) => cards.put({ _id: 'a', title: 'EUR' }));
+    const [refused] = await ben.sync();
+    await world.post(`/${name}`, { _id: rules._id, _rev: rev, _deleted: true });
+    world.letTimePass();
+    await ben.tab(noNetwork, (cards) => cards.retry(refused!));
+    expect(await ben.sync()).toEqual([]);
+    await world.node.databases.get(name).conflictsSettled();
+    expect(await sidesOf(remote)).toMatchObject([{ title: 'CHF' }, { title: 'EUR' }]);
+  });
+
   it('a new device that creates and deletes a document deletes no other one', async () => {
     const { ben, shows } = await household();
     await ben.tab(noNetwork, async (cards) => cards.remove(await cards.put(defaults)));
@@ -170,8 +200,10 @@ it('counts the votes of two new devices from the same defaults', async () => {
   await shows({ title: 'EUR', col: 'light', votes: 8 });
 });
 
-it('a full device sends its edits unasked, but no default', async () => {
-  const { name, remote } = await world.board({});
+it('a full device sends its edits unasked and without a time, but no default', async () => {
+  const { name, remote } = await world.board({ resolver: 'last-write-wins' });
+  await remote.put({ _id: 'b', title: 'CHF' });
+  world.letTimePass();
   await remote.remove((await remote.get('a'))!);
   const inner = memoryStorage();
   let isFull = false;
@@ -187,7 +219,9 @@ it('a full device sends its edits unasked, but no default', async () => {
     await notes.put({ _id: 'b' });
     isFull = true;
   });
-  await expect.poll(() => remote.get('b'), soon).toBeDefined();
+  await expect.poll(() => remote.get('b', { conflicts: true }), soon).toHaveProperty('_conflicts');
+  await world.node.databases.get(name).conflictsSettled();
+  expect(await remote.get('b', { conflicts: true })).toHaveProperty('_conflicts');
   expect(await remote.get('a')).toBeUndefined();
 });
 

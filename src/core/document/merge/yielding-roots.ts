@@ -27,13 +27,18 @@ export function digestOfYieldingRoot(digest: DigestFunction, kind: YieldingRootK
   return (...bytes) => flags[kind] + digest(...bytes).slice(flags[kind].length);
 }
 
+export function yieldingKindOf(revision: RevisionId): YieldingRootKind | undefined {
+  if (!revision.startsWith('1-00000000')) return undefined;
+  return (Object.keys(flags) as YieldingRootKind[]).find((kind) => revision.startsWith(flags[kind], 2));
+}
+
 export function isDefaultRevision(revision: RevisionId): boolean {
-  return revision.startsWith(`1-${flags.default}`);
+  return yieldingKindOf(revision) === 'default';
 }
 
 /** The numbers of such a revision are no differences, so a counter must not add them to those of another first revision. */
 export function hasDefaultValues(revision: RevisionId): boolean {
-  return isDefaultRevision(revision) || revision.startsWith(`1-${flags.edited_default}`);
+  return isDefaultRevision(revision) || yieldingKindOf(revision) === 'edited_default';
 }
 
 /**

@@ -67,6 +67,15 @@ export function takeOverBlindCreation(
 }
 
 /**
+ * A full device cannot store a node's answer for an id, and its edits must not wait for one forever. They go without their times, so
+ * no rule lets them replace a value. A default is no edit, and waits.
+ */
+export function asUnaskedCreation(entry: DeviceDocumentEntry): DeviceDocumentEntry {
+  if (entry.cut !== blindCut || entry.unsent?.every(isDefaultRevision)) return entry;
+  return { ...entry, cut: undefined, versions: entry.versions.map((version) => ({ ...version, ms: undefined })) };
+}
+
+/**
  * A full device pushes without asking, so the node may have its edits. The edits of a default that the node knows are ordinary
  * ones too, unless they would meet other edits without a merge by field: their untouched defaults could then win.
  */

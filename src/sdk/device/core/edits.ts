@@ -1,6 +1,7 @@
 /** Makes the revisions for local writes and merges in the browser's offline replica. */
 
 import type { AttachmentStub } from '../../../core/document/document.ts';
+import { revisionWithAncestors } from '../../../core/document/graph/ancestors.ts';
 import { deriveRevisionId, normalizeRevisionParents, type RevisionId } from '../../../core/document/graph/revision.ts';
 import {
   buildRevisionGraph,
@@ -16,7 +17,12 @@ import type { MultiParentRevision } from '../../../core/document/merge/conflict-
 import type { KnownWrite } from '../../../core/document/merge/edit-field-versions.ts';
 import { revisionDigestUnderRules } from '../../../core/document/merge/field-rule-flags.ts';
 import { fieldVersionsForLocalEdit } from '../../../core/document/merge/recorded-field-versions.ts';
-import { digestOfYieldingRoot, type YieldingRootKind } from '../../../core/document/merge/yielding-roots.ts';
+import {
+  digestOfYieldingRoot,
+  isDefaultRevision,
+  type YieldingRootKind,
+  yieldingKindOf,
+} from '../../../core/document/merge/yielding-roots.ts';
 import { liveLeafRevisionsOf, parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import {
   type DeviceDocumentEntry,
@@ -41,7 +47,7 @@ export interface DeviceEdit {
   /** See upgraded-parents.ts. */
   readonly isUpgrade?: boolean;
   /** Only of a first revision. */
-  readonly yields?: YieldingRootKind;
+  readonly yields?: YieldingRootKind | undefined;
   /** See returned-values.ts. */
   readonly knownWrites?: readonly KnownWrite[];
   /** Those of a refused deletion of one side. Its retry means no more than that side, even if the others are gone. */
@@ -138,8 +144,8 @@ function addUnsentRevision(
 ): DeviceDocumentEntry {
   const { attachments, body, deleted = false, draft, formerRev, parents, yields } = made;
   const { isOutOfTouch, rules, user } = context;
-  const ms = yields ? undefined : context.ms;
   const before = parseRevisionHistory(entry.history);
+  const ms = yields || (context.isTimed && continuesYieldingSide(before, parents)) ? undefined : context.ms;
   if (findRevisionGraphNode(before, rev)) return entry;
   const node = { revision: rev, parents: normalizeRevisionParents(parents), deleted, stored: false };
   const graph = unionRevisionGraphs(before, buildRevisionGraph([node]));
@@ -157,6 +163,12 @@ function addUnsentRevision(
   };
   const versions = [...entry.versions, { ...version, ...added, isMerge: ofMerge && true }];
   return replaceDeviceEntryGraph({ ...entry, versions, isParty: true, unsent: [rev, ...(entry.unsent ?? [])] }, graph);
+}
+
+/** Such an edit still has the values of a blind creation. With a time, `last-write-wins` would let them replace the other side. */
+function continuesYieldingSide(graph: RevisionGraph, [parent, ...others]: readonly RevisionId[]): boolean {
+  if (!parent || others.length > 0 || liveLeafRevisionsOf(graph).length < 2) return false;
+  return [...revisionWithAncestors(graph, parent)].some((each) => yieldingKindOf(each) && !isDefaultRevision(each));
 }
 
 /** The entry and the graph have the new revision already. */

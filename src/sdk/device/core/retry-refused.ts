@@ -6,6 +6,7 @@ import {
   type RevisionGraph,
   unionRevisionGraphs,
 } from '../../../core/document/graph/revision-graph.ts';
+import { yieldingKindOf } from '../../../core/document/merge/yielding-roots.ts';
 import { formatRevisionHistory, parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
 import type { DeviceDocumentEntry, DeviceWriteContext, RefusedDocumentVersion } from './document-entry.ts';
@@ -31,6 +32,10 @@ export function retryRefusedEdit(
     return resolveDeviceConflict(mergeDeviceDocumentEntries(rest, apart), context);
   }
   const parents = parentsOfRetry(rest, base);
+  const yields = yieldingKindOf(rev);
+  // A revision that yields goes on doing so, or its retry would replace the values that it has found.
+  if (yields && entry.sides > 0)
+    return resolveDeviceConflict(applyDeviceEdit(rest, { ...refused, parents: [], yields }, context).entry, context);
   const again =
     path && parents[0] === base
       ? applyDeviceEdit(reinstateRefusedEdit(rest, refused), { ...refused, parents: [rev] }, context)

@@ -1,9 +1,8 @@
 /** The push of a browser replica's sync loop: sends unsent edits by `_bulk_docs`, and stores the node's answers. */
 
-import { isDefaultRevision } from '../../../core/document/merge/yielding-roots.ts';
 import { hasHttpStatus, isTransientError, RequestError } from '../../client/client-errors.ts';
+import { asUnaskedCreation } from '../core/blind-creations.ts';
 import {
-  blindCut,
   type DeviceDocumentEntry,
   type DeviceEntryChange,
   type DeviceWriteContext,
@@ -116,11 +115,7 @@ export class UnsentEditPusher {
     const mayResend = !(createIfNew && isResumed);
     const mayGo = (entry: DeviceDocumentEntry) =>
       !answered.has(unsentEditsFingerprint(entry)) && (mayResend || neverAcknowledgedRevisions(entry)?.length);
-    // A full device cannot store a node's answer for an id, and its edits must not wait for one forever. A default is no edit.
-    const unblocked = (entry: DeviceDocumentEntry) =>
-      replica.isFull && entry.cut === blindCut && !entry.unsent?.every(isDefaultRevision)
-        ? { ...entry, cut: undefined }
-        : entry;
+    const unblocked = (entry: DeviceDocumentEntry) => (replica.isFull ? asUnaskedCreation(entry) : entry);
     return () => this.outbox.next(replica.pending().filter(mayGo).map(unblocked), Date.now());
   }
 
