@@ -20,6 +20,7 @@ import {
 } from '../../src/core/document/graph/tree-projection.ts';
 import { canonicalJson } from '../../src/core/document/json/canonical-json.ts';
 import type { JsonObject } from '../../src/core/document/json/json-values.ts';
+import type { FieldMergeRule } from '../../src/core/document/merge/conflict-resolution.ts';
 import { FieldWriteIdAllocator } from '../../src/core/document/merge/edit-field-versions.ts';
 import { revisionDigestUnderRules } from '../../src/core/document/merge/field-rule-flags.ts';
 import type { FieldRules } from '../../src/core/document/merge/field-rules.ts';
@@ -134,7 +135,7 @@ export class MergingTestReplica implements DocumentHistoryReader {
     return this;
   }
 
-  resolveConflicts(): this {
+  resolveConflicts(rule: FieldMergeRule = 'merge'): this {
     for (let round = 0; round < 5; round++) {
       const leaves = this.graph.leaves
         .filter(({ revision }) => !looksLikeDerivedTombstone(revision))
@@ -144,7 +145,7 @@ export class MergingTestReplica implements DocumentHistoryReader {
           stamp: undefined,
           ...this.contentOf(revision)!,
         }));
-      const result = mergeConflictingLeaves({ rule: 'merge', leaves, history: this });
+      const result = mergeConflictingLeaves({ rule, leaves, history: this });
       if (result.kind === 'ended')
         for (const side of result.revisions) this.#add(derivedTombstoneIdOf(side, digest), [side], true, contentOf({}));
       else if (result.kind === 'merged')

@@ -5,6 +5,8 @@
  *     A ───── M        M has only the text of A. Compared with its ancestor B, it would seem to have deleted the words of B
  *     B ──┬───┘
  *         └── C
+ *
+ * This file joins the Yjs states where they tell. Elsewhere text-ancestry.ts finds M, and the conflict stays.
  */
 
 import type { JsonObject } from '../json/json-values.ts';

@@ -10,6 +10,7 @@
  */
 
 import { type Doc, emptySnapshot, snapshot } from 'yjs';
+import { findCommonAncestorRevision } from '../graph/ancestors.ts';
 import { generationOf, type RevisionId } from '../graph/revision.ts';
 import { findRevisionGraphNode, hasKnownAncestry, type RevisionGraph } from '../graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../graph/tree-projection.ts';
@@ -48,11 +49,12 @@ interface Fork {
 
 interface BranchTrace {
   /**
-   *     complete         the node has each revision, and none has words from outside the branch
-   *     has_gap          the node lacks the body of a revision, which may have been a merge
-   *     may_have_mixed   a revision has merged a source of which the side does not know, or was edited live
+   *     complete            the node has each revision, and none has words from outside the branch
+   *     has_gap             the node lacks the body of a revision, which may have been a merge
+   *     may_have_mixed      a revision has merged a source of which the side does not know, or was edited live
+   *     may_have_absorbed   the side may never have had the words of the fork (absorbed-ancestors.ts)
    */
-  readonly kind: 'complete' | 'has_gap' | 'may_have_mixed';
+  readonly kind: 'complete' | 'has_gap' | 'may_have_mixed' | 'may_have_absorbed';
   readonly side: RevisionId;
   readonly sources: readonly RevisionId[];
 }
@@ -117,12 +119,12 @@ function textAtFork(
 function traceBranch(
   graph: RevisionGraph,
   { ancestors, side }: Branch,
-  { descendantCounts }: Fork,
+  { descendantCounts, nearest }: Fork,
   bodyOf: BodyLookup,
   continues: (state: Doc) => boolean,
 ): BranchTrace {
   const sources: RevisionId[] = [];
-  let [hasGap, wasLive] = [false, false];
+  let [hasGap, wasLive, hasAbsorbed] = [false, false, false];
   const toVisit = new Set([side]);
   for (const revision of toVisit) {
     const body = bodyOf(revision);
@@ -133,12 +135,38 @@ function traceBranch(
       wasLive ||= state !== undefined && wasTextEditedLive(state);
     }
     if (state && continues(state)) continue;
+    if (nearest.some((ancestor) => mayHaveAbsorbed(graph, { merge: revision, ancestor }, bodyOf))) hasAbsorbed = true;
     for (const parent of findRevisionGraphNode(graph, revision)?.parents ?? [])
       if (descendantCounts.has(parent)) toVisit.add(parent);
   }
+  if (hasAbsorbed) return { kind: 'may_have_absorbed', side, sources };
   // An editor may have brought words of another side into its live document.
   if (wasLive || !sources.every((source) => ancestors.has(source))) return { kind: 'may_have_mixed', side, sources };
   return { kind: hasGap ? 'has_gap' : 'complete', side, sources };
+}
+
+/** Whether a merge has taken its text from a parent that has never had the words of the ancestor. */
+function mayHaveAbsorbed(
+  graph: RevisionGraph,
+  { ancestor, merge }: Readonly<Record<'ancestor' | 'merge', RevisionId>>,
+  bodyOf: BodyLookup,
+): boolean {
+  const parents = findRevisionGraphNode(graph, merge)?.parents ?? [];
+  if (parents.length < 2) return false;
+  const unaware = parents.filter((parent) => !ancestorsWithSources(graph, parent, bodyOf(parent)).has(ancestor));
+  if (unaware.length === 0 || unaware.length === parents.length) return false;
+  const textOf = (revision: RevisionId) => {
+    const body = bodyOf(revision);
+    return body && textFieldOfDocumentBody(body);
+  };
+  const [merged, shared] = [textOf(merge), textOf(ancestor)];
+  if (merged === shared) return false;
+  return unaware.some((parent) => {
+    if (merged !== undefined && merged !== (textOf(parent) ?? merged)) return false;
+    // An ancestor that has left the text alone has no words to lose.
+    const base = findCommonAncestorRevision(graph, [ancestor, parent]);
+    return base === 'none' || base === 'stemmed' || textOf(base) !== shared;
+  });
 }
 
 /** A merge by hand, by a live document or by release 0.3.0 has no flag. Only the end of the merged side tells of it. */
