@@ -341,10 +341,14 @@ test.each(['userdb-', 'home-'])(
     const db = `${prefix}616e6e61`;
     await from.must('root', `PUT /${db}?strategy=multi-leader&resolver=merge`);
     await from.must('root', `PUT /${db}/_security`, { members: { names: ['anna'] } });
+    const text = { text: '', yjs: 'AAA=' };
     const docs = [
       { _id: 'tea', _revisions: { start: 1, ids: ['a'] }, a: 0, b: 0 },
       { _id: 'tea', _revisions: { start: 2, ids: ['b', 'a'] }, a: 1, b: 0 },
       { _id: 'tea', _revisions: { start: 2, ids: ['c', 'a'] }, a: 0, b: 1 },
+      { _id: 'text', _revisions: { start: 1, ids: ['a'] }, ...text },
+      { _id: 'text', _revisions: { start: 2, ids: ['b', 'a'] }, ...text, a: 1 },
+      { _id: 'text', _revisions: { start: 2, ids: ['c', 'a'] }, ...text, b: 1 },
       { _id: 'rum', _revisions: { start: 1, ids: ['a'] } },
       { _id: 'rum', _revisions: { start: 1, ids: ['b'] }, _deleted: true },
     ];
@@ -363,7 +367,9 @@ test.each(['userdb-', 'home-'])(
         code: 0,
         text: expect.stringContaining('merges no conflicts'),
       });
-      expect(await to.must('root', `GET /${copy}/tea?conflicts=true`)).toMatchObject({ _conflicts: ['2-b'] });
+      await to.nodes[0]!.databases.get(copy).conflictsSettled();
+      for (const id of ['tea', 'text'])
+        expect(await to.must('root', `GET /${copy}/${id}?conflicts=true`)).toMatchObject({ _conflicts: ['2-b'] });
       expect((await to.must('root', `GET /${copy}/_security`)).members.names).toEqual([]);
     }
 

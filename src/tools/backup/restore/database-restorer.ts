@@ -42,7 +42,7 @@ import {
   restoreBatchDocumentsMax,
 } from './request-sender.ts';
 import { DatabaseRightsRestorer, fetchSecurityIfDatabaseUsed } from './rights-restorer.ts';
-import { restoredCopyLosesTemplateRules, withNonMergingResolver } from './templates.ts';
+import { restoredCopyLosesTemplateRules, withNonMergingResolver, withoutFieldVersions } from './templates.ts';
 
 interface DatabaseRestoreOptions extends RestoreOptions {
   readonly name: string;
@@ -95,13 +95,14 @@ export class DatabaseRestorer {
   }
 
   async addLine(line: BackupLine): Promise<void> {
-    const { guard, ids } = this.#options;
+    const { guard, ids, name, settings } = this.#options;
     if (line.kind === 'local' && ids !== undefined) return;
     const content = readBackupLineContent(line);
     if (content.kind === 'data') return this.#last?.contents.add(content.bytes);
     await this.#finishLast();
     if (content.kind === 'attachments') {
-      this.#metadata = content.metadata;
+      const isOutside = restoredCopyLosesTemplateRules(settings, name);
+      this.#metadata = isOutside ? withoutFieldVersions(content.metadata) : content.metadata;
       if (content.purges !== undefined) await this.#restorePurges(content.purges);
     } else if (content.kind === 'doc') {
       const document = toBackupLeafRevision(content.leaf, this.#metadata, this.#previousId, guard.damageOf(line));

@@ -15,6 +15,7 @@ import { perUserDatabaseTemplateName, splitSharedDatabaseName } from '../../../s
 import { templatesDatabaseName } from '../../../storage/database/databases.ts';
 import { adminDatabaseUrlPath, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
+import type { BackupLeafMetadata } from '../format/line-contents.ts';
 import type { BackupDatabaseHeader, BackupReplicationSettings } from '../format/lines.ts';
 
 /** A backup does not say which prefix the databases of users had, but the name of such a database ends in that of a member. */
@@ -47,6 +48,11 @@ export function restoredCopyLosesTemplateRules(original: BackupDatabaseHeader, c
 export function withNonMergingResolver(replication: BackupReplicationSettings): BackupReplicationSettings {
   if (!hasMergingResolver(replication)) return replication;
   return { ...replication, fields: undefined, resolver: replication.n === undefined ? 'keep' : 'siblings' };
+}
+
+/** For the same copy. A database merges its shared texts without a resolver once it has field versions (conflict-policy.ts). */
+export function withoutFieldVersions({ origin, ...metadata }: BackupLeafMetadata): BackupLeafMetadata {
+  return { ...metadata, origin: origin && { ...origin, marks: undefined } };
 }
 
 function hasMergingResolver({ resolver }: BackupReplicationSettings): boolean {
