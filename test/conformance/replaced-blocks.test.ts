@@ -12,6 +12,7 @@ import { SharedText } from '../../src/sdk/device/text/text.ts';
 import { LoneNode } from '../device/lone-node.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
 import { sizeOfRun } from '../runner/cases.ts';
+import { knownDefect } from '../support/known-defect.ts';
 import { blocksOf, paragraph } from '../support/rich-texts.ts';
 import { blockCommands, deleting, editInTiptap, linesShownBy, pressEnter, typing } from '../support/tiptap.ts';
 import { closeAll, open, openTwo } from './live-world.ts';
@@ -254,6 +255,21 @@ describe.each([true, false])('live editing (history: %s)', (history) => {
     await expect.poll(() => world.stored('a'), soon).toMatchObject({ text: 'Plan\nBuy teapots' });
     ann.provider.connect();
     await expectEverywhere([['', 'teapots']]);
+  });
+
+  // The editor has deleted the keys by then, and the node cannot tell that from a person's deletion.
+  it('keeps unsent keys whose editor has heard of the deletion before its connection broke', async () => {
+    const { ann, ben, storedHeading, world } = await together();
+    ben.provider.disconnect();
+    makeHeading(ann);
+    addHam(ben);
+    await storedHeading();
+    applyUpdate(ben.doc, encodeStateAsUpdate(ann.doc));
+    editInTiptap(ben.doc, [0, 4], typing('s'));
+    ben.provider.connect();
+    await expect.poll(() => world.stored('a'), soon).toMatchObject({ text: 'Plans\nBuy tea' });
+    const clashes = clashesIn(await world.stored('a'));
+    knownDefect(() => expect(clashes).toEqual(ham));
   });
 
   it.each([1, 2])('unites the keys that were on their way, at %i nodes', async (nodes) => {

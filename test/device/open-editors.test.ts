@@ -13,6 +13,7 @@ import { SharedText, type TextOptions } from '../../src/sdk/device/text/text.ts'
 import { runBackupCommand } from '../../src/tools/cli/backup.ts';
 import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
 import { sizeOfRun } from '../runner/cases.ts';
+import { knownDefect } from '../support/known-defect.ts';
 import { blocksOf, paragraph, textOfBlock } from '../support/rich-texts.ts';
 import { LoneNode } from './lone-node.ts';
 
@@ -40,8 +41,28 @@ async function scene() {
     remote,
     stored: async (id = 'a') => (await remote.get(id))?.text,
     backUp: async () => expect(await runBackupCommand(target)).toBe(0),
-    restore: async () => expect(await runRestoreCommand([...target, '--database', 'notes', '--replace'])).toBe(0),
+    restore: async (flag = '--replace') =>
+      expect(await runRestoreCommand([...target, '--database', 'notes', flag])).toBe(0),
   };
+}
+
+async function typedLiveAfterBackup() {
+  const world = await scene();
+  await world.remote.put({ _id: 'a', text: 'tea' } as never);
+  await world.backUp();
+  const doc = new Y.Doc();
+  const provider = new WebsocketProvider(`${world.lone.node.url.replace('http', 'ws')}/notes/_collaborate`, 'a', doc, {
+    WebSocketPolyfill: WebSocket as never,
+    disableBc: true,
+  });
+  onTestFinished(() => {
+    provider.destroy();
+    doc.destroy();
+  });
+  await expect.poll(() => provider.synced, soon).toBe(true);
+  doc.getText('text').insert(3, ' spam');
+  await expect.poll(world.stored, soon).toBe('tea spam');
+  return { ...world, doc, provider };
 }
 
 describe('a closed text', () => {
@@ -160,6 +181,33 @@ describe('during `tercet restore --replace`', () => {
     expect([text, atob(yjs).includes('spam')]).toEqual(['hot tea ham', false]);
   });
 
+  it.each(['tea spam', 'tea ham spam'])(
+    'a key after `dismiss` deletes no word of "%s" for its author',
+    async (later) => {
+      const { lone, person, backUp, restore } = await scene();
+      const ben = await person();
+      ben.text.replace('tea ham');
+      await ben.send();
+      await backUp();
+      ben.text.replace(later);
+      await ben.send();
+      const ann = await person();
+      await ben.offline(async () => {
+        await restore();
+        await expect.poll(ann.refusals, soon).toHaveLength(1);
+        await ann.notes.dismiss(ann.notes.sync.refused[0]!);
+        await expect.poll(() => String(ann.text.shared), soon).toBe('tea ham');
+        ann.text.shared.insert(0, 'hot ');
+        await ann.send();
+      });
+      await ben.send();
+      const texts = async () => (await lone.sidesOf<{ text: string }>('a')).map(({ text }) => text).join();
+      // The order of the revision ids decides between a merge and a conflict.
+      await expect.poll(texts, soon).toContain('spam');
+      expect(await texts()).toContain('hot');
+    },
+  );
+
   it.each<[string, (text: SharedText) => void, (text: SharedText) => void]>([
     [
       'a rich text',
@@ -176,27 +224,58 @@ describe('during `tercet restore --replace`', () => {
   });
 
   it('a live editor is closed for good', async () => {
-    const { backUp, lone, remote, restore, stored } = await scene();
-    await remote.put({ _id: 'a', text: 'tea' } as never);
-    await backUp();
-    const doc = new Y.Doc();
-    const provider = new WebsocketProvider(`${lone.node.url.replace('http', 'ws')}/notes/_collaborate`, 'a', doc, {
-      WebSocketPolyfill: WebSocket as never,
-      disableBc: true,
-    });
-    onTestFinished(() => {
-      provider.destroy();
-      doc.destroy();
-    });
-    await expect.poll(() => provider.synced, soon).toBe(true);
-    doc.getText('text').insert(3, ' spam');
-    await expect.poll(stored, soon).toBe('tea spam');
+    const { doc, provider, restore, stored } = await typedLiveAfterBackup();
     const closed = new Promise((resolve) => provider.once('closed', resolve));
     await restore();
     expect(await closed).toMatchObject({ code: 4404 });
     doc.getText('text').insert(0, '!');
     expect([provider.shouldConnect, await stored()]).toEqual([false, 'tea']);
   });
+});
+
+describe('a live editor that was away brings no later word back', () => {
+  async function storedAfterReturn(flag: string) {
+    const { doc, provider, restore, stored } = await typedLiveAfterBackup();
+    provider.disconnect();
+    await restore(flag);
+    doc.getText('text').insert(0, 'hot ');
+    provider.connect();
+    await expect.poll(stored, soon).toContain('hot');
+    return stored();
+  }
+
+  it('after `--overwrite`', async () => {
+    expect(await storedAfterReturn('--overwrite')).toBe('hot tea');
+  });
+
+  // A node cannot tell a restored database from a replica that lags.
+  it('after `--replace`', async () => {
+    const text = await storedAfterReturn('--replace');
+    knownDefect(() => expect(text).toBe('hot tea'));
+  });
+});
+
+it("a form's draft begins a new document once it has heard of a purge, and keeps an earlier key with its document", async () => {
+  const { lone, remote } = await scene();
+  const { notes, offline } = lone.phone('notes');
+  await notes.put({ _id: 'a', text: 'tea' });
+  const draft = notes.draft('a');
+  await Promise.all([draft.ready, notes.synced()]);
+  const purge = async () => lone.post('/notes/_purge', { a: [(await remote.get('a'))!._rev] });
+  const send = () => draft.flush().then(() => notes.synced());
+  await offline(async () => {
+    await purge();
+    draft.change({ title: 'L' });
+    await draft.flush();
+  });
+  await send();
+  expect(await remote.get('a')).toMatchObject({ text: 'tea', title: 'L' });
+
+  await purge();
+  await expect.poll(() => draft.value, soon).toBeUndefined();
+  draft.change({ title: 'M' });
+  await send();
+  expect(await remote.get('a')).toEqual({ _id: 'a', _rev: expect.any(String), title: 'M' });
 });
 
 it('stores no purged word again, whenever keys are typed, and lists the keys that it does not store', async () => {
