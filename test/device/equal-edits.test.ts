@@ -92,6 +92,25 @@ it.each(strategies)('joins equal sides although a function forbids edits that ch
   expect([await values(), ann.notes.sync.refused]).toEqual([[2], []]);
 });
 
+it.each([{}, { resolver: 'merge' }] as const)(
+  'keeps a resolution that somebody else has made too, and has changed: %j',
+  async (settings) => {
+    const { world, values } = await openNotes(settings);
+    const docs = [1, 2].map((n) => ({ _id: 'job', _rev: `1-${n}`, n }));
+    await world.post('/notes/_bulk_docs', { new_edits: false, docs });
+    const [ann, ben] = [world.phone('notes'), world.phone('notes')];
+    await Promise.all([ann.notes.synced(), ben.notes.synced()]);
+    await ben.offline(async () => {
+      for (const { notes } of [ben, ann])
+        await notes.settle((await collect(notes.conflicts()))[0]!, { merged: { n: 1 } });
+      await ann.notes.update('job', patch({ n: 3 }));
+      await ann.notes.sent();
+    });
+    await ben.notes.synced();
+    expect([(await values()).sort(), ben.notes.sync.refused]).toEqual([[1, 3], []]);
+  },
+);
+
 /** Equal sides at the node, whose authors have gone. */
 async function withUnjoinedSides() {
   const { world, values } = await openNotes();

@@ -39,10 +39,12 @@ async function personOf(story: Story, who: string, database: string, isNew: bool
   let hasSynced = !isNew;
 
   function did(id: string, wrote: Fields | undefined): void {
-    const deed = { id, wrote, found: blindIds.has(id) ? found : undefined, received: new Set(received) };
+    const time = story.deeds.length;
+    for (const own of hasSynced ? [] : received) if (own.id === id) own.time = time;
+    const deed = { id, wrote, time, found: blindIds.has(id) ? found : undefined, received: new Set(received) };
     story.deeds.push(deed);
     received.add(deed);
-    story.lines.push(`${who} ${wrote ? `writes ${JSON.stringify(wrote)} in` : 'deletes'} ${id}`);
+    story.lines.push(`${time}: ${who} ${wrote ? `writes ${JSON.stringify(wrote)} in` : 'deletes'} ${id}`);
   }
 
   function pulled(): void {
@@ -68,6 +70,7 @@ async function personOf(story: Story, who: string, database: string, isNew: bool
       did(id, undefined);
     } else if (conflict && random.chance(0.5)) {
       const { document, rev } = random.pick(conflict.sides);
+      story.lines.push(`${who} resolves the conflict of ${id}`);
       await cards.settle(conflict, { keep: rev });
       const contested = names.filter((name) => conflict.sides.some((side) => side.document[name] !== document[name]));
       did(id, Object.fromEntries(contested.map((name) => [name, document[name]])));
@@ -130,7 +133,12 @@ const databases = strategies.flatMap((strategy) => [
   { strategy, fields: { '*': 'latest' } },
 ]) as Settings[];
 
+/** Stories that have shown a fault: equal resolutions, and a resolution of sides whose field versions cannot be compared. */
+const findings = [118, 1_022, 7_019, 7_109, 8_129];
+
 describe.each(databases)('under %j', (settings) => {
-  const seeds = Array.from({ length: sizeOfRun(12, 300) }, (_, at) => 1_000 * databases.indexOf(settings) + at);
+  const first = 1_000 * databases.indexOf(settings);
+  const drawn = Array.from({ length: sizeOfRun(12, 300) }, (_, at) => first + at);
+  const seeds = [...new Set([...drawn, ...findings.filter((seed) => seed >= first && seed < first + 1_000)])];
   it.each(seeds)('no deed of a person is silently gone in story %i', (seed) => tell(settings, seed));
 });

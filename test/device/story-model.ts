@@ -5,7 +5,7 @@
  * 1. Each value that a person has written is in a side, unless somebody replaced it who had received it, or `latest` chose a later one.
  *    A document that a device has created before its first sync replaces no value that this sync finds.
  * 2. A document is there only if it was never deleted, or has an edit that no deleter had received. Defaults are nobody's edit.
- * 3. No two sides are equal.
+ * 3. Sides that are all equal make no conflict.
  */
 
 export type Fields = Readonly<Record<string, unknown>>;
@@ -17,19 +17,20 @@ export interface Deed {
   /** Only in a document that the device has created before its first sync: the deeds that this sync has found. */
   readonly found: ReadonlySet<Deed> | undefined;
   readonly received: ReadonlySet<Deed>;
+  /** For `latest`. The edits of a document before the device's first sync all have the time of the last one (modelling.md). */
+  time: number;
 }
 
 /** @param deeds of one document, the oldest first @returns the broken laws */
 export function brokenLawsOf(deeds: readonly Deed[], sides: readonly Fields[], isLatest: boolean): string[] {
   const broken: string[] = [];
   for (const [at, deed] of deeds.entries()) {
-    const later = deeds.slice(at + 1);
     for (const [name, value] of Object.entries(deed.wrote ?? {})) {
-      const replaces = ({ found, received, wrote }: Deed) =>
+      const replaces = ({ found, received, time, wrote }: Deed) =>
         received.has(deed)
           ? !wrote || name in wrote
-          : isLatest && !found?.has(deed) && wrote !== undefined && name in wrote;
-      if (!sides.some((side) => side[name] === value) && !later.some(replaces))
+          : isLatest && time > deed.time && !found?.has(deed) && wrote !== undefined && name in wrote;
+      if (!sides.some((side) => side[name] === value) && !deeds.some(replaces))
         broken.push(`${name}: ${value} of deed ${at} is gone`);
     }
   }
@@ -38,6 +39,7 @@ export function brokenLawsOf(deeds: readonly Deed[], sides: readonly Fields[], i
   // A person who deletes what only that person's new device had does not delete the defaults of others.
   if (sides.length > 0 && deletions.some(({ found }) => !found) && !deeds.some(keepsAlive))
     broken.push('the deleted document is back');
-  if (new Set(sides.map((side) => JSON.stringify(side))).size < sides.length) broken.push('two sides are equal');
+  if (sides.length > 1 && new Set(sides.map((side) => JSON.stringify(side))).size === 1)
+    broken.push('all sides are equal');
   return broken;
 }

@@ -81,7 +81,8 @@ describe.each(replications)('%j', (replication) => {
       const quorum = replication.strategy === 'leaderless' ? '?w=1' : '';
       expect((await ask(`PUT /busy/counter${quorum}`, { _rev: first, n: -1 }, away)).status).toBe(201);
       heal();
-      await expectEverywhere([counter(-1)]);
+      // Under `fields`, the document stays with the twelve counts from before its deletion.
+      await expectEverywhere([counter('fields' in replication ? 11 : -1)]);
     }));
 });
 

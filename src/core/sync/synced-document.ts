@@ -70,6 +70,8 @@ export interface SyncResponseFirstLine {
   readonly nowMs?: number | undefined;
   /** The later edit wins. So an edit needs a revision of its own, also if somebody else has made the same one earlier. */
   readonly isTimed?: boolean | undefined;
+  /** All nodes take a revision with several parents whose id has a key. Only a device that has asked with `fields` is told. */
+  readonly takesKeys?: boolean | undefined;
   /** Changes with each purge. */
   readonly purges?: number | undefined;
   /** Tells the database from an earlier one of the same name. */

@@ -4,7 +4,7 @@
  *
  *     {"user":"anna","author":"Anna","merges":{"3-d":{"parents":["2-c","2-b"]}},"ages":{"3-d tea":5000}}
  *
- * A merge with `attachments` names the SHA-256 of each. The device made the revision 3-d of the document `tea` five
+ * A merge with `attachments` names the SHA-256 of each, and a person's resolution has the `key` of its id. The device made the revision 3-d of the document `tea` five
  * seconds before it sent the request. The key `marks` of this format has the field versions, named like the ages.
  * With `"fields":true` the device says that it knows the setting of this name. `instance` names the database from which it has
  * last pulled. A delta brings its own age and field versions (pushed-deltas.ts). For the tombstone of one side of a conflict,
@@ -39,7 +39,7 @@ import { requireSignedInAsDeviceUser } from '../http/request/device-user.ts';
 import { ownJsonField, requireJsonObject } from '../operations/json-arguments.ts';
 import { findDocumentsWithUnruledMerges } from './unruled-merges.ts';
 
-type Merge = Pick<RevisionDigestInput, 'attachmentDigests' | 'parents'>;
+type Merge = Pick<RevisionDigestInput, 'attachmentDigests' | 'idempotencyKey' | 'parents'>;
 
 export interface DeviceUploadMetadata {
   readonly user: string | undefined;
@@ -97,11 +97,14 @@ function parseLeaves(value: unknown): readonly RevisionId[] {
 }
 
 function parseMerge(value: unknown): Merge {
-  const { attachments, parents } = requireJsonObject(value, 'A merge must be an object.');
+  const { attachments, key, parents } = requireJsonObject(value, 'A merge must be an object.');
+  // A line break in a key could make the bytes of another revision.
+  if (key !== undefined && !(typeof key === 'string' && /^\w{1,64}$/.test(key)))
+    throw failure('bad_request', 'The key of a merge must have 1 to 64 letters or digits.');
   if (!Array.isArray(parents) || parents.length > parentsMax || !parents.every(isRevision))
     throw failure('bad_request', `The parents of a merge must be a list of at most ${parentsMax} revisions.`);
   const digests = Object.entries(requireJsonObject(attachments ?? {}, 'The attachments of a merge must be an object.'));
-  return { parents, attachmentDigests: digests as [string, string][] };
+  return { parents, idempotencyKey: key, attachmentDigests: digests as [string, string][] };
 }
 
 /** No validation function checks a known revision. So a reader could end a side by naming it as the parent of one. */

@@ -98,6 +98,7 @@ export async function handleDeviceSync(exchange: HttpExchange, database: Databas
   const stream = new StreamedResponse(exchange, { contentType: 'application/x-ndjson' });
   addLine(stream, {
     ...(knowsFields ? { ...rules, nowMs: Math.floor(services.clock.now()) } : mergeRulesForEarlierDevice(rules)),
+    takesKeys: (knowsFields && (services.cluster?.doAllMembersRunAtLeast('0.6.0') ?? true)) || undefined,
     instance: epoch.instance,
     purges: database.counters.purgeSequence || undefined,
     ...header,

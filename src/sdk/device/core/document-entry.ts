@@ -49,6 +49,8 @@ export interface DeviceDocumentVersion extends SyncedRevision {
   readonly endsAll?: boolean | undefined;
   /** Only of the tombstone of one side: the best sides that stayed. A node that has lost them must not delete the document. */
   readonly keeps?: readonly RevisionId[] | undefined;
+  /** Only with several parents: the key in its id, without which a node cannot check these parents. */
+  readonly key?: string | undefined;
   /** The other sides of a conflict that the person's edit or deletion has taken along. */
   readonly ends?: readonly RevisionId[];
   /** Under `last-write-wins`: it repeats a revision that a node has, and must not count as later than that one. */
@@ -139,6 +141,7 @@ export interface DeviceWriteContext {
   readonly writer: string;
   /** See `SyncResponseFirstLine`. */
   readonly isTimed?: boolean | undefined;
+  readonly takesKeys?: boolean | undefined;
   /** The runs of writes that this tab has begun. Without them, field versions remember fewer writes. */
   readonly runs?: FieldWriteIdAllocator | undefined;
   readonly ownRevisions?: OwnRevisions | undefined;

@@ -16,14 +16,16 @@ import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import type { MultiParentRevision } from '../../../core/document/merge/conflict-resolution.ts';
 import type { KnownWrite } from '../../../core/document/merge/edit-field-versions.ts';
 import { revisionDigestUnderRules } from '../../../core/document/merge/field-rule-flags.ts';
+import { decodeFieldVersions, emptyVersionVector } from '../../../core/document/merge/field-versions.ts';
 import { fieldVersionsForLocalEdit } from '../../../core/document/merge/recorded-field-versions.ts';
+import { formatTallies } from '../../../core/document/merge/tallied-fields.ts';
 import {
   digestOfYieldingRoot,
   isDefaultRevision,
   type YieldingRootKind,
   yieldingKindOf,
 } from '../../../core/document/merge/yielding-roots.ts';
-import { liveLeafRevisionsOf, parseRevisionHistory } from '../../../core/sync/synced-document.ts';
+import { liveLeafRevisionsOf, parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,
@@ -103,14 +105,32 @@ export function applyDeviceEdit(
     });
   }
   const attachmentDigests = attachments.map(({ blob, name }) => [name, blob] as const);
-  // The key makes two people's equal edits two revisions. A node checks the id of one with several parents, and could not with a key.
-  const idempotencyKey = parents.length < 2 && !isDefault ? writer : undefined;
+  // The key makes two people's equal edits two revisions.
+  const isResolution = parents.length > 1;
+  const idempotencyKey = isDefault || (isResolution && !mayKeyResolution(entry, parents, context)) ? undefined : writer;
   // An edit without field versions must not have the flag, so that a node derives them.
   const flagged = yields
     ? digestOfYieldingRoot(digest, yields)
     : revisionDigestUnderRules(digest, recordsFieldVersions(context) ? rules : undefined);
   const rev = deriveRevisionId({ parents, deleted, body, attachmentDigests, idempotencyKey }, flagged);
-  return { entry: addUnsentRevision(entry, rev, { ...wanted, body: decodeUtf8(body) }, context), rev };
+  const made = { ...wanted, body: decodeUtf8(body), key: isResolution ? idempotencyKey : undefined };
+  return { entry: addUnsentRevision(entry, rev, made, context), rev };
+}
+
+/** Where the sides differ in their tallies, a resolution begins new ones. Two equal resolutions would then conflict again. */
+function mayKeyResolution(
+  entry: DeviceDocumentEntry,
+  parents: readonly RevisionId[],
+  { takesKeys }: DeviceWriteContext,
+) {
+  return (
+    takesKeys && new Set(parents.map((each) => talliesOfVersion(findRevisionInDeviceEntry(entry, each)))).size === 1
+  );
+}
+
+/** Equal for two versions whose counters and sets have the same edits. */
+export function talliesOfVersion(version: SyncedRevision | undefined): string {
+  return formatTallies(decodeFieldVersions(version?.marks ?? '{}') ?? emptyVersionVector);
 }
 
 /** A merge brings its field versions, and has the author of the side that it continues. */
@@ -138,11 +158,11 @@ export function endSide(
 function addUnsentRevision(
   entry: DeviceDocumentEntry,
   rev: RevisionId,
-  made: DeviceEdit,
+  made: DeviceEdit & Pick<DeviceDocumentVersion, 'key'>,
   context: DeviceWriteContext,
   ofMerge?: Partial<DeviceDocumentVersion>,
 ): DeviceDocumentEntry {
-  const { attachments, body, deleted = false, draft, formerRev, parents, yields } = made;
+  const { attachments, body, deleted = false, draft, formerRev, key, parents, yields } = made;
   const { isOutOfTouch, rules, user } = context;
   const before = parseRevisionHistory(entry.history);
   const ms = yields || (context.isTimed && continuesYieldingSide(before, parents)) ? undefined : context.ms;
@@ -156,7 +176,7 @@ function addUnsentRevision(
   const endsAll = (graph.leaves[0]!.deleted && !keeps) || undefined;
   const mayBeRedone = isOutOfTouch && !rules && !ofMerge && !yields && !deleted && parents.length < 2;
   const unoffered = mayBeRedone ? (findRevisionInDeviceEntry(entry, parents[0])?.unoffered ?? 0) + 1 : undefined;
-  const version = { rev, body, attachments, user, ms, isOwn: true, draft, endsAll, formerRev, keeps, unoffered };
+  const version = { rev, body, attachments, user, ms, isOwn: true, draft, endsAll, formerRev, keeps, key, unoffered };
   const grown = { ...entry, versions: [...entry.versions, version] };
   const added = ofMerge ?? {
     marks: recordsFieldVersions(context) ? fieldVersionsOfEdit(grown, graph, [rev, made], context) : undefined,
@@ -179,7 +199,7 @@ function fieldVersionsOfEdit(
   context: DeviceWriteContext,
 ): string | undefined {
   const { digest, runs } = context;
-  // Only an edit with several parents has an id that another device may make, too.
+  // Only an edit with several parents can have an id that another device makes, too.
   const author = isUpgrade
     ? { digest, isUpgrade }
     : { digest, runs, replaces, knownWrites, isRepeatable: parents.length > 1 };

@@ -14,8 +14,6 @@ import { canonicalStoredJson } from '../../../core/document/json/canonical-json.
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../../../core/document/json/json-values.ts';
 import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
 import { documentRuleScope, ruleScopeAtPath } from '../../../core/document/merge/field-rules.ts';
-import { decodeFieldVersions, emptyVersionVector } from '../../../core/document/merge/field-versions.ts';
-import { formatTallies } from '../../../core/document/merge/tallied-fields.ts';
 import { hasSameAttachments } from '../../../core/document/same-content.ts';
 import { parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
 import {
@@ -33,6 +31,7 @@ import {
   deviceEntryLiveLeaves,
 } from './document-entry.ts';
 import type { DraftSave } from './draft-saves.ts';
+import { talliesOfVersion } from './edits.ts';
 
 /** The other sides that differ from `parent` only in values which this device wrote, and which the edit writes anew. */
 export function findOverwrittenSides(
@@ -66,9 +65,7 @@ export function findOverwrittenSides(
 
 /** Sides may be in conflict about these although their bodies are equal. */
 function hasSameHiddenState(a: SyncedRevision, b: SyncedRevision): boolean {
-  const talliesOf = ({ marks: fieldVersions = '{}' }: SyncedRevision) =>
-    formatTallies(decodeFieldVersions(fieldVersions) ?? emptyVersionVector);
-  return talliesOf(a) === talliesOf(b) && hasSameAttachments(a.attachments, b.attachments);
+  return talliesOfVersion(a) === talliesOfVersion(b) && hasSameAttachments(a.attachments, b.attachments);
 }
 
 /** The body that the person saw, with the values that nobody but this tab has written since, in fields that the save sets. */

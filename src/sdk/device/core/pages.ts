@@ -14,7 +14,9 @@ import { blindCut, type DeviceDocumentEntry, hasUnsentOrRefusedEdits, unknownPas
 
 /** Every page stores this under `facts`, so entries and the position that they lead to are stored together. */
 export interface DeviceSyncMetadata
-  extends Partial<Pick<SyncResponseFirstLine, 'fields' | 'instance' | 'isPartial' | 'isTimed' | 'purges' | 'rule'>> {
+  extends Partial<
+    Pick<SyncResponseFirstLine, 'fields' | 'instance' | 'isPartial' | 'isTimed' | 'purges' | 'rule' | 'takesKeys'>
+  > {
   readonly sequence: number;
   /** Beside `fields`: how far the clocks of the nodes are ahead of the device's. */
   readonly clockOffsetMs?: number | undefined;

@@ -99,7 +99,17 @@ export function replicaChangeFromPull(
   const selectors = end === 'all' ? pull.selectors : facts.selectors;
   const answered = new Set(pull.documents.slice(0, Math.max(0, pull.asked)).map(({ id }) => id));
   const lookups = end === 'all' ? undefined : facts.lookups?.filter((id) => !answered.has(id));
-  const told = { clockOffsetMs, fields, isTimed, lookups, position, purges, rule, selectors };
+  const told = {
+    clockOffsetMs,
+    fields,
+    isTimed,
+    lookups,
+    position,
+    purges,
+    rule,
+    selectors,
+    takesKeys: pull.takesKeys,
+  };
   const progress = end === 'all' ? { isFilled: true, refillsFrom: undefined, takenFrom: undefined } : { refillsFrom };
   const isSame = JSON.stringify({ ...facts, ...told, ...progress, takenFrom: undefined }) === JSON.stringify(facts);
   if (changed.size === 0 && isSame) return undefined;

@@ -29,11 +29,12 @@ export async function buildPushRequestBody(
     if (value !== undefined) device[kind] = Object.assign(device[kind] ?? {}, { [key]: value });
   };
   const documents = rows.flatMap(([id, revision, attached]) => {
-    const { attachments = [], body, deleted, delta, keeps, marks, parents, path, rev } = revision;
+    const { attachments = [], body, deleted, delta, keeps, key, marks, parents, path, rev } = revision;
     const age = editAgeMsOf(revision, nowMs);
     if (parents.length > 1)
       note('merges', rev, {
         parents,
+        key,
         attachments: Object.fromEntries(attachments.map(({ blob, name }) => [name, blob])),
       });
     note('leaves', `${rev} ${id}`, keeps);
