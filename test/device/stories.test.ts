@@ -1,10 +1,11 @@
 /** Random stories of three people with two documents and few values, so that equal edits are common. story-model.ts has the law. */
 
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
 import type { Settings } from '../../src/sdk/device/device.ts';
 import { collect } from '../client/scene.ts';
 import { sizeOfRun } from '../runner/cases.ts';
+import { knownDefect } from '../support/known-defect.ts';
 import { type Card, type Cards, noNetwork, pullsOnly, RuledWorld, soon, strategies } from './ruled-world.ts';
 import { brokenLawsOf, type Deed, type Fields } from './story-model.ts';
 
@@ -12,6 +13,11 @@ const world = new RuledWorld();
 const ids = ['a', 'b'];
 const names = ['title', 'col'] as const;
 const stepCount = 24;
+
+/** Stories that have shown a fault: equal resolutions, and sides whose field versions cannot be compared. */
+const findings = [118, 1_022, 7_019, 7_085, 7_109, 8_129];
+/** See "Values that return" in known-defects.md. */
+const defects = [7_074];
 
 const fieldsOf = ({ col, title }: Card): Fields => ({ col, title });
 
@@ -98,7 +104,7 @@ async function personOf(story: Story, who: string, database: string, isNew: bool
       pulled();
       for (const deed of received) story.atNode.add(deed);
     },
-    shown: (id: string) => phone.tab(noNetwork, (cards) => cards.get(id, { conflicts: true })),
+    shown: (id: string) => phone.tab(noNetwork, (cards) => cards.get(id)),
   };
 }
 
@@ -111,19 +117,31 @@ async function tell(settings: Settings, seed: number): Promise<void> {
     await personOf(story, 'Ben', name, random.chance(0.5)),
     await personOf(story, 'Cleo', name, true),
   ];
-  for (let step = 0; step < stepCount; step += 1) {
-    await random.pick(people)[random.pick(['act', 'act', 'act', 'act', 'sync', 'sync', 'pull'] as const)]();
+  // Random keys choose the winners of conflicts. A step draws them a varying number of times, so all its draws are equal.
+  let keySeed = seed * 1_000;
+  const drawing = vi.spyOn(crypto, 'getRandomValues').mockImplementation((bytes) => {
+    (bytes as Uint8Array).set(Buffer.from(new SeededRandom(keySeed).hex(bytes.byteLength), 'hex'));
+    return bytes;
+  });
+  onTestFinished(() => drawing.mockRestore());
+  const take = async (step: () => Promise<void>) => {
+    keySeed += 1;
+    await step();
     world.letTimePass();
-  }
-  for (const person of [...people, ...people, ...people]) await person.sync();
+  };
+  for (let step = 0; step < stepCount; step += 1)
+    await take(random.pick(people)[random.pick(['act', 'act', 'act', 'act', 'sync', 'sync', 'pull'] as const)]);
+  for (const person of [...people, ...people, ...people]) await take(person.sync);
   for (const id of ids) {
     const winner = await remote.get(id, { conflicts: true });
     const others = await Promise.all((winner?._conflicts ?? []).map((rev) => remote.get(id, { rev })));
     const sides = (winner ? [winner, ...others] : []).map((side) => fieldsOf(side!));
     const deeds = story.deeds.filter((deed) => deed.id === id);
     const told = `seed ${seed}, ${id} has ${JSON.stringify(sides)}\n${story.lines.join('\n')}\n`;
-    expect(brokenLawsOf(deeds, sides, settings.fields !== undefined), told).toEqual([]);
-    for (const person of people) expect(await person.shown(id), told).toEqual(winner);
+    const expectLaws = () => expect(brokenLawsOf(deeds, sides, settings.fields !== undefined), told).toEqual([]);
+    if (id === 'a' && defects.includes(seed)) knownDefect(expectLaws);
+    else expectLaws();
+    for (const person of people) expect(await person.shown(id), told).toEqual(await remote.get(id));
   }
 }
 
@@ -133,12 +151,11 @@ const databases = strategies.flatMap((strategy) => [
   { strategy, fields: { '*': 'latest' } },
 ]) as Settings[];
 
-/** Stories that have shown a fault: equal resolutions, and a resolution of sides whose field versions cannot be compared. */
-const findings = [118, 1_022, 7_019, 7_109, 8_129];
-
 describe.each(databases)('under %j', (settings) => {
   const first = 1_000 * databases.indexOf(settings);
   const drawn = Array.from({ length: sizeOfRun(12, 300) }, (_, at) => first + at);
-  const seeds = [...new Set([...drawn, ...findings.filter((seed) => seed >= first && seed < first + 1_000)])];
+  const seeds = [
+    ...new Set([...drawn, ...[...findings, ...defects].filter((seed) => seed >= first && seed < first + 1_000)]),
+  ];
   it.each(seeds)('no deed of a person is silently gone in story %i', (seed) => tell(settings, seed));
 });

@@ -19,6 +19,7 @@
 import { assert } from '../../errors/errors.ts';
 import type { AttachmentStub } from '../document.ts';
 import { type DigestFunction, generationOf, type RevisionId, revisionGenerationMax } from '../graph/revision.ts';
+import { revisionGraphNodeOf } from '../graph/revision-graph.ts';
 import { derivedTombstoneIdOf } from '../graph/tree-projection.ts';
 import { compareLeavesByWinnerRule } from '../graph/winner.ts';
 import { compareHlcStamps } from '../hlc-stamp.ts';
@@ -85,7 +86,7 @@ export interface LeafMergeInput {
 
 interface Side extends RevisionWithFieldVersions {
   readonly leaf: ResolvableLeaf;
-  /** It has the field versions of another leaf that says the same. */
+  /** It says the same as another leaf, and has that one's origin. */
   readonly isTwin: boolean;
   readonly stored: FieldVersions | undefined;
   /** It has taken counts from a tombstone, which its leaf lacks. */
@@ -195,12 +196,16 @@ function comparableSides(
   );
   if (hasTallies) return comparable.map((side) => ({ ...side, isTwin: false }));
   // A leaf that says the same as another one needs no field versions of its own.
-  const twins = new Map(
+  const twins = new Map<string, Omit<Side, 'isTwin'>>(
     (comparable.length > 0 ? comparable : [{ ...plain[0]!, vector: emptyVersionVector }]).map((s) => [s.text, s]),
   );
-  return plain.flatMap((side) => {
+  return plain.flatMap((side): Side[] => {
     const twin = comparable.find(({ leaf }) => leaf === side.leaf) ?? twins.get(side.text);
-    return twin ? [{ ...side, vector: twin.vector, isTwin: twin.leaf !== side.leaf }] : [];
+    if (twin === undefined || twin.leaf === side.leaf) return twin ? [{ ...twin, isTwin: false }] : [];
+    // The writes of an edit must outlast it, or a concurrent value would replace them without a conflict.
+    const isEdit = revisionGraphNodeOf(history.graph, side.leaf.revision).parents.length < 2;
+    const own = isEdit && twin.vector !== emptyVersionVector ? side.stored : undefined;
+    return [{ ...side, vector: own ? { ...own, origin: twin.vector.origin } : twin.vector, isTwin: true }];
   });
 }
 

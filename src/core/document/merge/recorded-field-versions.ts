@@ -53,7 +53,7 @@ export function fieldVersionsForLocalEdit(
   if (!own) return undefined;
   // No vectors show the choice against a side of another origin. A concurrent value would replace it without a conflict.
   const rejected = others.flatMap((side) =>
-    !deleted && side && !side.isOutline && side.vector.origin !== first.vector.origin ? side.value : [],
+    !deleted && side && !side.isOutline && side.vector.origin !== first.vector.origin ? [side.value] : [],
   );
   const choices = Array.from(
     rejected.length > 0 ? diffDocumentFields({}, [own.value, ...rejected]) : [],
