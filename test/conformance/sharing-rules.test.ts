@@ -76,7 +76,7 @@ describe('templates', () => {
     ['_design/list', { bytes_max: -1 }, 'bytes_max'],
     ['_design/list', { creators: 'staff' }, 'creators'],
     ['_design/list', { replication: { strategy: 'many' } }, 'strategy'],
-    ['_design/list', { replication: { resolver: 'merge' } }, 'resolver'],
+    ['_design/list', { replication: { resolver: 'siblings' } }, 'resolver'],
     ['_design/list', { validate_doc_update: 'function (' }, 'validate_doc_update'],
     ['_design/userdb', { databases_max: 1 }, 'databases_max'],
     ['_design/userdb', { replication: { strategy: 'leaderless' } }, 'only `fields`'],

@@ -120,7 +120,7 @@ it('shows and changes the rule of a single-leader database at any node, and refu
   for (const url of world.cluster.urls)
     for (const [resolver, status, shown] of [
       ['last-write-wins', 200, 'last-write-wins'],
-      ['merge', 400, 'last-write-wins'],
+      ['siblings', 400, 'last-write-wins'],
       ['keep', 200, undefined],
     ] as const) {
       const headers = { authorization: `Basic ${btoa(`${admin.name}:${admin.password}`)}` };

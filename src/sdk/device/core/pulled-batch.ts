@@ -300,7 +300,7 @@ export function applyFeedDocument(
 ): DeviceDocumentEntry {
   if (entry.history && entry.comparison !== comparison && !hasAllLeaves(document, entry))
     return flagDeviceEntryUnconfirmed(entry);
-  const next = applyPulledDocument(entry, document, context);
+  const next = applyPulledDocument(entry, document, context, 'feed');
   if (next.isStale || (!hasUnsentRevisions(next) && liveLeavesKeyOf(next) !== liveLeavesKeyOf(document)))
     return { ...next, isStale: true };
   return next.comparison === comparison ? next : { ...next, comparison };

@@ -35,10 +35,12 @@ import {
   replaceDeviceEntryGraph,
 } from './document-entry.ts';
 
+/** @param source only an answer by id tells why the node lacks a revision */
 export function applyPulledDocument(
   entry: DeviceDocumentEntry,
   pulled: SyncedDocument,
   context: DeviceWriteContext,
+  source: 'answer' | 'feed' = 'answer',
 ): DeviceDocumentEntry {
   const { cut, history } = pulled;
   if (history === '') return hasUnsentRevisions(entry) ? { ...entry, isStale: true } : clearDeviceEntryRevisions(entry);
@@ -66,6 +68,9 @@ export function applyPulledDocument(
     isStale: cut ? entry.isStale : undefined,
   };
   const known = replaceDeviceEntryGraph(next, purgeLeafRevisions(joined, outOfReach));
+  // The node may have purged such a side, and a merge would bring its content back.
+  const hasDoubtedSide = known.sides > 1 && deviceEntryLiveLeaves(known).some(({ rev }) => unknownThere.includes(rev));
+  if (hasDoubtedSide && source === 'feed') return { ...known, isStale: true };
   const isOver = known.sides < 2 && pulled.sides < 2 && unknownThere.length === 0 && !hasUnsentRevisions(known);
   return resolveDeviceConflict(isOver ? { ...known, isParty: undefined } : known, context);
 }
