@@ -298,7 +298,8 @@ describe('a batch', () => {
   it('that is damaged leads to one pull, and those that arrive meanwhile follow it', async () => {
     const { name, remote } = await database({}, { n: 0, text: 'tea '.repeat(100) });
     const { faults, gates, seen, shows } = await follower(name);
-    faults.rewrite = (text) => text.replace('"7"]', '"8"]');
+    // The delta of the position comes first, and may end with a 7 too.
+    faults.rewrite = (text) => text.replace('"7"],"checksum"', '"8"],"checksum"');
     gates.pulls.shut();
     await remote.update('a', patch({ n: 7 }));
     await expect.poll(() => seen.pulls.length, soon).toBe(1);
