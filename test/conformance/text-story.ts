@@ -338,7 +338,10 @@ export class TextStory {
       findRevisionGraphNode(graph, revision)?.stored === true && !compacted.has(revision)
         ? this.#written.get(revision)?.body
         : undefined;
-    const ancestry = textMergeFunctions.findTextMergeAncestry(graph, live, bodyOf);
+    const ancestry = textMergeFunctions.findTextMergeAncestry(
+      { bodyOf, digest, graph, fieldVersionsOf: () => undefined },
+      live,
+    );
     const body = textMergeFunctions.mergeTextFields(bodies, ancestry, digest, live);
     if (body === 'conflict') return false;
     const all = (name: 'added' | 'deleted') => new Set(sides.flatMap((side) => [...side[name]]));

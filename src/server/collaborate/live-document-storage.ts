@@ -14,6 +14,7 @@ import {
   emptyRevisionGraph,
   findRevisionGraphNode,
   indexOfRevision,
+  isInConflict,
 } from '../../core/document/graph/revision-graph.ts';
 import { documentRuleScope } from '../../core/document/merge/field-rules.ts';
 import { decodeFieldVersions } from '../../core/document/merge/field-versions.ts';
@@ -260,8 +261,9 @@ export class LiveDocumentStorage {
     needed: readonly RevisionId[],
     purge: string | undefined,
   ): { readonly input: LiveDocumentCatchUpInput; readonly weight: number } {
-    const { database } = this.#context;
+    const { database, id } = this.#context;
     const { bytes, graph, records } = this.#contents(needed);
+    const versioned = isInConflict(graph) ? [...records.keys()] : [];
     const { revisions, state } = this.loadedRevisions;
     const resolver = database().preview((batch) => batch.leaderless?.resolver) ?? database().resolver();
     const input = {
@@ -271,6 +273,7 @@ export class LiveDocumentStorage {
       own: this.#own,
       graph: graph === emptyRevisionGraph ? undefined : encodeRevisionGraph(graph),
       records,
+      fieldVersions: new Map(versioned.map((revision) => [revision, database().fieldVersionsOf({ id, revision })])),
       isLastWriteWins: resolver === 'last-write-wins',
       purge,
       isSparedByPurges: this.#isSparedByPurges,

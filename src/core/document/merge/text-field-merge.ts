@@ -3,6 +3,7 @@
  * rule `text`, and merges all other fields by their version vectors.
  */
 
+import type { RevisionId } from '../graph/revision.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import type { ResolvableLeaf, TextMergeRule } from './conflict-resolution.ts';
 import { parseRevisionBody } from './field-versions.ts';
@@ -17,14 +18,15 @@ export function planTextFieldMerge(
   rule: TextMergeRule,
   leaves: readonly ResolvableLeaf[],
   bodies: readonly JsonObject[],
-  { contentOf, digest, graph, isSynthetic }: DocumentHistoryReader,
+  { contentOf, digest, fieldVersionsOf, graph, isSynthetic }: DocumentHistoryReader,
 ): () => readonly JsonObject[] {
   const own = bodies.map(rule.pickTextFields);
   const revisions = leaves.map(({ revision }) => revision);
-  const ancestry = rule.findTextMergeAncestry(graph, revisions, (revision) => {
+  const bodyOf = (revision: RevisionId) => {
     const content = leaves.find((leaf) => leaf.revision === revision) ?? contentOf(revision);
     return content && parseRevisionBody(content);
-  });
+  };
+  const ancestry = rule.findTextMergeAncestry({ bodyOf, digest, fieldVersionsOf, graph }, revisions);
   return () => {
     // Nodes may write the same text with its edits in other bytes, when their releases of Yjs differ.
     if (own.every((fields) => rule.haveSameTextAndEdits(fields, own[0]!))) return own.map(() => own[0]!);

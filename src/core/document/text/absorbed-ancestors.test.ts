@@ -4,6 +4,7 @@ import { sizeOfRun } from '../../../../test/runner/cases.ts';
 import { knownDefect } from '../../../../test/support/known-defect.ts';
 import { MergingTestReplica } from '../../../../test/support/merging-replicas.ts';
 import { sha256Digest128 as digest } from '../../runtime/digest.ts';
+import type { RevisionId } from '../graph/revision.ts';
 import { withoutAbsorbedAncestors } from './absorbed-ancestors.ts';
 import { editYjsTextToMatch, yjsDocOfDocumentBody, yjsDocToBodyFields } from './shared-text.ts';
 import { mergeTextFields } from './text-merge.ts';
@@ -27,6 +28,10 @@ it('joins no side without a state to the descendant of such an ancestor', () => 
 
 /** The first five stories have an absorbed side. */
 const seeds = [81, 156, 158, 422, 767, ...Array(sizeOfRun(10, 500)).keys()];
+
+const start = 'a b c d e f';
+/** In the first six stories, a side takes another text. */
+const seedsWithTitles = [26, 27, 136, 178, 194, 343, ...Array(sizeOfRun(10, 500)).keys()];
 
 describe.each([
   { of: 'the document', rule: { ...textMergeFunctions, isOfDocument: true } },
@@ -67,17 +72,72 @@ describe.each([
     }
   });
 
-  // Neither the history nor the field versions tell Eve's new revision from a person's edit.
-  it('keeps the words of a side that has stayed for another field, and has taken another text', () => {
+  it.each(['nobody', 'Eve', 'Eve at another node', 'Eve in PouchDB'])(
+    'keeps the words beside a side that has stayed for another field with another text, which %s edits',
+    (editor) => {
+      const node = new MergingTestReplica().change({ text: 'tea rice' });
+      const ben = copyOf(node).change({ text: 'tea rice ham' });
+      const eve = copyOf(ben).change({ title: 'Eve' });
+      const other = copyOf(node).pull(ben);
+      node.change({ text: 'milk tea rice' }).change({ title: 'A' }).change({ title: 'Ann' }).pull(ben);
+      node.pull(eve).pull(ben.change({ text: 'tea rice ham jam' }));
+      expect(shown(node.resolveConflicts()).sort()).toEqual(['milk tea rice', 'milk tea rice', 'tea rice ham jam']);
+      node.put(undefined);
+      const at = shown(node).indexOf('milk tea rice');
+      if (editor !== 'nobody') node.put({ ...node.sides[at], text: 'egg milk tea rice' }, [node.live[at]!]);
+      const hasVectors = editor !== 'Eve in PouchDB';
+      const merging = editor.startsWith('Eve ') ? other.pull(node, hasVectors) : node;
+      const texts = shown(merging.resolveConflicts(rule)).join();
+      if (hasVectors) expect(texts).toContain('ham');
+      // Without its field versions, nothing tells the side from one in which a person has deleted the word.
+      else knownDefect(() => expect(texts).toContain('ham'));
+    },
+  );
+
+  it('takes a merge of texts for an edit of its parents', () => {
     const node = new MergingTestReplica().change({ text: 'tea rice' });
     const ben = copyOf(node).change({ text: 'tea rice ham' });
-    const eve = copyOf(ben).change({ title: 'Eve' });
-    node.change({ text: 'milk tea rice' }).change({ title: 'A' }).change({ title: 'Ann' }).pull(ben);
-    node.pull(eve).pull(ben.change({ text: 'jam tea rice ham' }));
-    expect(shown(node.resolveConflicts()).sort()).toEqual(['jam tea rice ham', 'milk tea rice', 'milk tea rice']);
-    node.put(undefined);
-    const texts = shown(node.resolveConflicts(rule)).join();
-    knownDefect(() => expect(texts).toContain('ham'));
+    node.change({ text: 'milk tea rice' }).pull(ben);
+    const eve = copyOf(ben).change({ text: 'tea egg rice ham' });
+    node.pull(ben.change({ text: 'tea rice ham jam' })).resolveConflicts(textMergeFunctions);
+    expect(shown(node.pull(eve).resolveConflicts(textMergeFunctions))).toEqual(['milk tea egg rice ham jam']);
+  });
+
+  it.each([
+    { texts: 'plain', write: plain },
+    { texts: 'shared', write: edit },
+  ])('keeps every word of $texts texts whose writers also conflict in a title', ({ write }) => {
+    for (const seed of seedsWithTitles) {
+      const random = new SeededRandom(seed);
+      const first = new MergingTestReplica().change(write({ text: start }, start));
+      const writers = [copyOf(first)];
+      const words: string[] = [];
+      function type(replica: MergingTestReplica, revision: RevisionId, how: typeof plain) {
+        const side = replica.sides[replica.live.indexOf(revision)] as { text: string };
+        const place = random.pick([...'abcdef']);
+        words.push(`w${words.length}`);
+        replica.put({ ...side, ...how(side, side.text.replace(place, `${place} ${words.at(-1)}`)) }, [revision]);
+      }
+      for (let title = 0; title < 6; title++) {
+        const writer = copyOf(random.pick(writers));
+        if (random.chance(0.8)) type(writer, writer.live[0]!, write);
+        if (random.chance(0.4) || writers.some(({ live }) => live[0] === writer.live[0])) writer.change({ title });
+        writers.push(writer);
+      }
+      for (const writer of writers) first.pull(writer);
+      // This replica has the revisions at which the sides have parted, but will miss some that the rule makes.
+      const behind = writers.reduce((each, writer) => each.pull(writer), new MergingTestReplica());
+      first.resolveConflicts();
+      for (const side of random.sample(first.live, first.live.length)) {
+        const texts = shown(first);
+        if (texts.filter((text) => text === texts[first.live.indexOf(side)]).length > 1) first.put(undefined, [side]);
+      }
+      if (random.chance(0.5)) type(first, random.pick(first.live), random.pick([plain, edit]));
+      const merging = random.chance(0.5) ? first : behind.pull(first);
+      const had = shown(merging).join(' ').split(' ');
+      const kept = shown(merging.resolveConflicts(rule)).join(' ').split(' ');
+      expect(kept, `seed ${seed}`).toEqual(expect.arrayContaining(had));
+    }
   });
 
   it.each([

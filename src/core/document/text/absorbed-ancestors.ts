@@ -6,7 +6,7 @@
  *     B ──┬───┘
  *         └── C
  *
- * This file joins the Yjs states where they tell. Elsewhere text-ancestry.ts finds M, and the conflict stays.
+ * This file joins the Yjs states where they tell. Elsewhere text-ancestry.ts finds that M has taken its text, and the conflict stays.
  */
 
 import type { JsonObject } from '../json/json-values.ts';

@@ -22,15 +22,13 @@ import { descendsFromTextMerge } from './text-merge-flag.ts';
 import { listYjsTextPieces } from './text-pieces.ts';
 import { inferredTextEditKeysOf, listRevisionsMergedIntoText } from './text-provenance.ts';
 import { wasTextEditedLive } from './text-versions.ts';
+import { listTextWriters, type TextHistory } from './text-writers.ts';
 import { threeWayMergeByWords } from './word-merge.ts';
 import { unionYjsSnapshots } from './yjs-snapshots.ts';
 
 /** The number of merges of merges that are followed back. */
 const depthMax = 8;
 const pairedSidesMax = 4;
-
-/** Gives the bodies of the sides, too, and undefined for one that is not stored. */
-type BodyLookup = (revision: RevisionId) => JsonObject | undefined;
 
 interface Branch {
   readonly side: RevisionId;
@@ -47,40 +45,47 @@ interface Fork {
   readonly descendantCounts: ReadonlyMap<RevisionId, number>;
 }
 
+interface BranchRevision {
+  readonly branch: Branch;
+  readonly revision: RevisionId;
+  /** Those that its own state names. */
+  readonly sources: readonly RevisionId[];
+}
+
 interface BranchTrace {
   /**
    *     complete            the node has each revision, and none has words from outside the branch
    *     has_gap             the node lacks the body of a revision, which may have been a merge
    *     may_have_mixed      a revision has merged a source of which the side does not know, or was edited live
-   *     may_have_absorbed   the side may never have had the words of the fork (absorbed-ancestors.ts)
+   *     may_have_taken      a revision may have a text that was not made from that of the fork
    */
-  readonly kind: 'complete' | 'has_gap' | 'may_have_mixed' | 'may_have_absorbed';
+  readonly kind: 'complete' | 'has_gap' | 'may_have_mixed' | 'may_have_taken';
   readonly side: RevisionId;
   readonly sources: readonly RevisionId[];
 }
 
 /** The result has a `text` only if the sides certainly share that text, and nothing more. */
 export function findTextMergeAncestry(
-  graph: RevisionGraph,
+  history: TextHistory,
   sides: readonly RevisionId[],
-  bodyOf: BodyLookup,
   depth = 0,
 ): TextMergeAncestry {
+  const { bodyOf, graph } = history;
   const branches = sides.map((side) => ({ side, ancestors: ancestorsWithSources(graph, side, bodyOf(side)) }));
-  const fork = findFork(graph, branches, bodyOf);
+  const fork = findFork(history, branches);
   const { bodies, nearest } = fork;
-  const text = mayShareMore(graph, fork) ? undefined : textAtFork(graph, fork, bodyOf, depth);
+  const text = mayShareMore(graph, fork) ? undefined : textAtFork(history, fork, depth);
   if (text === undefined) return { bodies };
   const continues = createContinuesPredicate(nearest, bodies);
   const sharesState = bodies.some(decodeStoredYjsState);
   // No trace ends early, so that a caller learns at once which bodies it has to read.
-  const traces = branches.map((branch) => traceBranch(graph, branch, fork, bodyOf, continues));
+  const traces = branches.map((branch) => traceBranch(history, branch, fork, continues));
   const isCertain = ({ kind, side }: BranchTrace) =>
     kind === 'complete' || (kind === 'has_gap' && !sharesState && !mayHideMerge(graph, side));
   return traces.every(isCertain) ? { bodies, text, sources: traces.flatMap(({ sources }) => sources) } : { bodies };
 }
 
-function findFork(graph: RevisionGraph, branches: readonly Branch[], bodyOf: BodyLookup): Fork {
+function findFork({ bodyOf, graph }: TextHistory, branches: readonly Branch[]): Fork {
   const descendantCounts = new Map<RevisionId, number>();
   for (const { ancestors } of branches)
     for (const revision of ancestors) descendantCounts.set(revision, (descendantCounts.get(revision) ?? 0) + 1);
@@ -103,28 +108,23 @@ function mayShareMore(graph: RevisionGraph, { descendantCounts }: Fork): boolean
 }
 
 /** The merged text of the nearest common ancestors. Undefined when one is not stored, or when their merge is not certain. */
-function textAtFork(
-  graph: RevisionGraph,
-  { bodies, nearest }: Fork,
-  bodyOf: BodyLookup,
-  depth: number,
-): string | undefined {
+function textAtFork(history: TextHistory, { bodies, nearest }: Fork, depth: number): string | undefined {
   if (bodies.length < nearest.length) return undefined;
   if (bodies.length < 2) return textFieldOfDocumentBody(bodies[0] ?? {});
-  const before = depth < depthMax ? findTextMergeAncestry(graph, nearest, bodyOf, depth + 1).text : undefined;
+  const before = depth < depthMax ? findTextMergeAncestry(history, nearest, depth + 1).text : undefined;
   return before === undefined ? undefined : threeWayMergeByWords(before, bodies.map(textFieldOfDocumentBody));
 }
 
 /** Walks back from a side to the fork. A state that was passed on since the fork knows its own past, so the walk stops there. */
 function traceBranch(
-  graph: RevisionGraph,
-  { ancestors, side }: Branch,
+  history: TextHistory,
+  branch: Branch,
   { descendantCounts, nearest }: Fork,
-  bodyOf: BodyLookup,
   continues: (state: Doc) => boolean,
 ): BranchTrace {
+  const [{ bodyOf, graph }, { ancestors, side }] = [history, branch];
   const sources: RevisionId[] = [];
-  let [hasGap, wasLive, hasAbsorbed] = [false, false, false];
+  let [hasGap, wasLive, hasTaken] = [false, false, false];
   const toVisit = new Set([side]);
   for (const revision of toVisit) {
     const body = bodyOf(revision);
@@ -135,38 +135,52 @@ function traceBranch(
       wasLive ||= state !== undefined && wasTextEditedLive(state);
     }
     if (state && continues(state)) continue;
-    if (nearest.some((ancestor) => mayHaveAbsorbed(graph, { merge: revision, ancestor }, bodyOf))) hasAbsorbed = true;
+    const visited = { branch, revision, sources: sourcesIn(graph, state) };
+    if (nearest.some((ancestor) => mayHaveTakenText(history, visited, ancestor))) hasTaken = true;
     for (const parent of findRevisionGraphNode(graph, revision)?.parents ?? [])
       if (descendantCounts.has(parent)) toVisit.add(parent);
   }
-  if (hasAbsorbed) return { kind: 'may_have_absorbed', side, sources };
+  if (hasTaken) return { kind: 'may_have_taken', side, sources };
   // An editor may have brought words of another side into its live document.
   if (wasLive || !sources.every((source) => ancestors.has(source))) return { kind: 'may_have_mixed', side, sources };
   return { kind: hasGap ? 'has_gap' : 'complete', side, sources };
 }
 
-/** Whether a merge has taken its text from a parent that has never had the words of the ancestor. */
-function mayHaveAbsorbed(
-  graph: RevisionGraph,
-  { ancestor, merge }: Readonly<Record<'ancestor' | 'merge', RevisionId>>,
-  bodyOf: BodyLookup,
+/**
+ * Whether a revision has a text that nobody made from that of the ancestor. The rule `merge` takes a text as a whole, from a further
+ * parent or from another side. Compared with the ancestor, such a text would seem to delete words that its writer has never had.
+ */
+function mayHaveTakenText(
+  history: TextHistory,
+  { branch, revision, sources }: BranchRevision,
+  ancestor: RevisionId,
 ): boolean {
-  const parents = findRevisionGraphNode(graph, merge)?.parents ?? [];
-  if (parents.length < 2) return false;
-  const unaware = parents.filter((parent) => !ancestorsWithSources(graph, parent, bodyOf(parent)).has(ancestor));
-  if (unaware.length === 0 || unaware.length === parents.length) return false;
-  const textOf = (revision: RevisionId) => {
-    const body = bodyOf(revision);
+  const { bodyOf, graph } = history;
+  const textOf = (each: RevisionId) => {
+    const body = bodyOf(each);
     return body && textFieldOfDocumentBody(body);
   };
-  const [merged, shared] = [textOf(merge), textOf(ancestor)];
-  if (merged === shared) return false;
-  return unaware.some((parent) => {
-    if (merged !== undefined && merged !== (textOf(parent) ?? merged)) return false;
+  const parents = findRevisionGraphNode(graph, revision)?.parents ?? [];
+  const [text, shared] = [textOf(revision), textOf(ancestor)];
+  const equal = parents.filter((parent) => text === undefined || text === (textOf(parent) ?? text));
+  const includesPast = parents.some((parent) => bodyOf(parent) === undefined);
+  // A merge by words has many writers, and is an edit of the parents that it names.
+  const isOfWords = sources.some((source) => parents.includes(source));
+  const writers = isOfWords ? [] : listTextWriters(history, { revision, since: ancestor, includesPast });
+  const givers = [...(parents.length > 1 ? equal : []), ...writers];
+  if (givers.length === 0 || text === shared) return false;
+  const descends = (each: RevisionId) => ancestorsWithSources(graph, each, bodyOf(each)).has(ancestor);
+  const keepsText = (parent: RevisionId) => text !== undefined && textOf(parent) === text && descends(parent);
+  if (!parents.some(descends) || parents.some(keepsText)) return false;
+  const isForeign = (giver: RevisionId | undefined) => {
+    // The other side may have gone on from a writer outside this branch, and deleted its words.
+    if (giver === undefined || !branch.ancestors.has(giver)) return true;
+    if (descends(giver)) return false;
     // An ancestor that has left the text alone has no words to lose.
-    const base = findCommonAncestorRevision(graph, [ancestor, parent]);
+    const base = findCommonAncestorRevision(graph, [ancestor, giver]);
     return base === 'none' || base === 'stemmed' || textOf(base) !== shared;
-  });
+  };
+  return givers.some(isForeign);
 }
 
 /** A merge by hand, by a live document or by release 0.3.0 has no flag. Only the end of the merged side tells of it. */

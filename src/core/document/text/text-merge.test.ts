@@ -18,6 +18,8 @@ import { findTextMergeAncestry } from './text-ancestry.ts';
 import { recordTextAuthorship } from './text-authorship.ts';
 import { mergeTextFields } from './text-merge.ts';
 
+const unversioned = { digest: sha256Digest128, fieldVersionsOf: () => undefined };
+
 /** The ancestry of sides that all come from this body. */
 const from = (base: JsonObject) => ({ bodies: [base], text: textFieldOfDocumentBody(base) });
 
@@ -77,7 +79,10 @@ it('merges of different revisions of a device come to its last text', () => {
       device = add(2 + step, body, device);
       return add(3 + step, merged(base, other, body), device, side);
     });
-    const ancestry = findTextMergeAncestry(graph, merges, (revision) => bodies.get(revision));
+    const ancestry = findTextMergeAncestry(
+      { ...unversioned, graph, bodyOf: (revision) => bodies.get(revision) },
+      merges,
+    );
     const sides = merges.map((revision) => bodies.get(revision)!);
     expect(ancestry.bodies).toHaveLength(2);
     expect(mergeTextFields(sides, ancestry, sha256Digest128)).toMatchObject({ text: `My ${lines.join('\n')}` });
@@ -205,7 +210,7 @@ function mergeAt(rows: readonly string[], bodies: Readonly<Record<string, JsonOb
     ({ graph } = addRevision(graph, { revision, parents, deleted, stored: revision in bodies }));
   }
   const leaves = graph.leaves.flatMap(({ deleted, revision }) => (deleted ? [] : [revision]));
-  const ancestry = findTextMergeAncestry(graph, leaves, (revision) => bodies[revision]);
+  const ancestry = findTextMergeAncestry({ ...unversioned, graph, bodyOf: (revision) => bodies[revision] }, leaves);
   const sides = leaves.map((revision) => bodies[revision]!);
   const merge = mergeTextFields(sides, ancestry, sha256Digest128);
   return merge === 'conflict' ? merge : merge.text;

@@ -93,6 +93,8 @@ export interface LiveDocumentCatchUpInput {
   readonly graph: Uint8Array | undefined;
   /** The leaves, and the ancestors that were asked for; undefined for one that is not stored. */
   readonly records: ReadonlyMap<RevisionId, RevisionBodyRecord | undefined>;
+  /** Those of the records, if the document is in conflict. */
+  readonly fieldVersions: ReadonlyMap<RevisionId, string | undefined>;
   readonly isLastWriteWins: boolean;
   /** Names the latest purge of the document. */
   readonly purge: string | undefined;
@@ -267,7 +269,9 @@ class StoredEditsReader {
     const live = sides.map(({ revision }) => revision);
     const bodyOf = (revision: RevisionId) => this.#read(revision)?.body;
     const bodies = sides.map(({ body }) => body);
-    return tryMergeSharedTexts(bodies, findTextMergeAncestry(this.#graph, live, bodyOf), live, digest);
+    const fieldVersionsOf = (revision: RevisionId) => this.#input.fieldVersions.get(revision);
+    const ancestry = findTextMergeAncestry({ bodyOf, digest, fieldVersionsOf, graph: this.#graph }, live);
+    return tryMergeSharedTexts(bodies, ancestry, live, digest);
   }
 
   /** The text of one side, or of tombstones. Every revision is an edit of its own, so it enters the live document once. */
