@@ -1,7 +1,8 @@
 /** The law of `last-write-wins` on real databases, against a model that knows only the edits: when each was made, and from which. */
 
 import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { knownDefect } from '../../../../test/support/known-defect.ts';
 import {
   replicatedRevision as arrivalOf,
   documentEdit,
@@ -15,6 +16,7 @@ import { sha256Digest128 } from '../../../core/runtime/digest.ts';
 import { systemClock } from '../../../core/runtime/system-clock.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
+import { BackgroundConflictResolver } from './background-resolver.ts';
 
 interface ModelEdit {
   /** Its place among the edits, which is also its content. */
@@ -272,6 +274,93 @@ it('replicas agree when one revision has reached them with two stamps', async ()
   );
   expectEqualNodes(replicas);
   expect(sidesOf(leavesOf(replicas.node(0))).map(numberOf)).toEqual([1]);
+});
+
+const bothWays = [
+  [0, 1],
+  [1, 0],
+] as const;
+
+describe('a deletion during a merge', () => {
+  /** Each of three nodes makes an edit. The first two can then merge theirs with the latest one, into merges of equal content. */
+  async function afterThreeEdits() {
+    const replicas = new Replicas();
+    await replicas.open(3, false);
+    await play(replicas, []);
+    for (const node of replicas.nodes) {
+      replicas.nowMs += 1_000;
+      await replicas.write(node, { side: 0, deleted: false });
+    }
+    await replicas.copy([[2, 1]]);
+    const [node, other] = [replicas.node(0), replicas.node(1)];
+    async function insertUnresolved(from: Database) {
+      const busy = vi.spyOn(BackgroundConflictResolver.prototype, 'wake').mockReturnValue();
+      await node.insert(leavesOf(from));
+      busy.mockRestore();
+      expect(sidesOf(leavesOf(node))).toHaveLength(2);
+    }
+    async function remove(side: ReplicatedRevision | undefined) {
+      replicas.nowMs += 1_000;
+      expect(await node.edit([documentEdit('plan', {}, side!.revision, true)])).toMatchObject([{ kind: 'written' }]);
+    }
+    async function finalSides() {
+      await replicas.meet(() => replicas.copy(bothWays));
+      return sidesOf(leavesOf(node)).map(numberOf);
+    }
+    return { finalSides, insertUnresolved, node, other, remove, replicas };
+  }
+
+  it.each([
+    { side: 'winning', at: 0, left: [] },
+    { side: 'losing', at: 1, left: [3] },
+  ])('leaves $left when it names the $side one of two equal merges', async ({ at, left }) => {
+    const { finalSides, insertUnresolved, node, other, remove, replicas } = await afterThreeEdits();
+    await replicas.copy([[2, 0]]);
+    await insertUnresolved(other);
+    await remove(sidesOf(leavesOf(node))[at]);
+    expect(await finalSides()).toEqual(left);
+  });
+
+  it.each(['all sides', 'the latest side'])('does not let the content return when it ends %s', async (ended) => {
+    const { finalSides, insertUnresolved, node, remove, replicas } = await afterThreeEdits();
+    await insertUnresolved(replicas.node(2));
+    const sides = sidesOf(leavesOf(node)).filter((side) => ended === 'all sides' || numberOf(side) === 3);
+    const busy = vi.spyOn(BackgroundConflictResolver.prototype, 'wake').mockReturnValue();
+    for (const side of sides) await remove(side);
+    busy.mockRestore();
+    const left = await finalSides();
+    if (ended === 'all sides') expect(left).toEqual([]);
+    else knownDefect(() => expect(left).not.toContain(3));
+  });
+
+  it('ends an equal merge that arrives after a switch to `merge`', async () => {
+    const { finalSides, node, other, remove, replicas } = await afterThreeEdits();
+    await replicas.copy([[2, 0]]);
+    await remove(sidesOf(leavesOf(node))[0]);
+    for (const each of [node, other]) await each.setResolver('merge');
+    const left = await finalSides();
+    knownDefect(() => expect(left).toEqual([]));
+  });
+});
+
+it('deletes a merge whose sides were deleted at a node that had no rule yet', async () => {
+  const replicas = new Replicas();
+  await replicas.open(2, false);
+  for (const node of replicas.nodes) await node.setResolver('keep');
+  await play(replicas, []);
+  const [root] = leavesOf(replicas.node(0));
+  for (const [at, node] of replicas.nodes.entries())
+    await node.edit([documentEdit('plan', { number: 0, [`field${at}`]: 1 }, root!.revision)]);
+  await replicas.copy(bothWays);
+  await replicas.node(1).setResolver('merge');
+  await replicas.idle();
+  expect(sidesOf(leavesOf(replicas.node(1)))).toHaveLength(1);
+  await replicas
+    .node(0)
+    .edit(leavesOf(replicas.node(0)).map(({ revision }) => documentEdit('plan', {}, revision, true)));
+  await replicas.node(0).setResolver('merge');
+  await replicas.meet(() => replicas.copy(bothWays));
+  expect(replicas.nodes.flatMap((node) => sidesOf(leavesOf(node)))).toEqual([]);
 });
 
 describe("the time of a device's edit", () => {

@@ -31,6 +31,7 @@ import {
 import { addRevisionPath } from '../../../core/document/graph/revision-path.ts';
 import { looksLikeDerivedTombstone } from '../../../core/document/graph/tree-projection.ts';
 import {
+  compareHlcStamps,
   type HlcStamp,
   hlcStampOfDeviceEdit,
   isValidHlcStamp,
@@ -153,7 +154,7 @@ export function applyDocumentEdit(batch: WriteBatch, edit: DocumentEdit, setting
   const repeated = mayRepeat ? findRepeatedRecord(batch, head, parents[0]!, { attachments: stubs, body }) : undefined;
   const stamp = repeated
     ? repeated.stamp
-    : batch.newStamp(edit.deleted ? deleterOf(batch, edit, grown.graph, settings) : edit);
+    : batch.newStamp(edit.deleted ? deleterOf(batch, edit, { head, graph: grown.graph }, settings) : edit);
   const record = { attachments: stubs, body, stamp };
   const author = { digest: settings.digest, isRepeatable: isRepeatableEdit(batch, edit), follows: edit.follows };
   const fieldVersions = fieldVersionsForNewEdit(batch, { head, graph: grown.graph, revision, record }, author);
@@ -166,11 +167,17 @@ export function applyDocumentEdit(batch: WriteBatch, edit: DocumentEdit, setting
 function deleterOf(
   batch: WriteBatch,
   { user }: DocumentEdit,
-  { leaves }: RevisionGraph,
+  { graph, head }: { readonly graph: RevisionGraph; readonly head: DocumentHead | undefined },
   settings: RevisionWriteSettings,
 ) {
   if (!isLastWriteWins(batch, settings)) return { user };
-  return { user, deletes: leaves[0]!.deleted ? 'document' : 'side' } as const;
+  // Another merge of the deleted winner's edit is no side, because the rule was about to end it.
+  const repeatsWinner = (revision: RevisionId) => {
+    const stamp = head && revision !== head.winner && findRepeatedRecord(batch, head, revision, head)?.stamp;
+    return stamp && head.stamp && compareHlcStamps(stamp, head.stamp) === 0;
+  };
+  const leavesNoSide = graph.leaves.every(({ deleted, revision }) => deleted || repeatsWinner(revision));
+  return { user, deletes: leavesNoSide ? 'document' : 'side' } as const;
 }
 
 /** Applies edits one after the other. Each sees the revisions of those before it, and how siblings were resolved. */
