@@ -353,6 +353,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
     leader: (database) =>
       (databases.replication(database).region === undefined ? cluster.status() : region.regionStatus()).leader,
     isLeaving: () => departures.isLeaving() || cluster.removal() !== undefined,
+    mayStampEditors: () => peerNames().every((peer) => releases.runsAtLeast(peer, '0.6.0') !== false),
     request: transport.request,
     onDefect: (error) => log.error({ err: error }, 'a defect in live editing'),
   });

@@ -9,7 +9,7 @@ import { SeededRandom } from '../../simulation/random.ts';
 import { systemClock } from '../../src/core/runtime/system-clock.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
 import { sizeOfRun } from '../runner/cases.ts';
-import { closeAll, open, openLiveDocuments, openTwo, type World } from './live-world.ts';
+import { closeAll, open, openLiveDocuments, openTwo, replicaOfPages, type World } from './live-world.ts';
 
 afterEach(closeAll);
 
@@ -245,6 +245,33 @@ it('takes no text from a node that has not heard of the purge, and gives it none
   expect([fresh.read(), old.read()]).toEqual(['', 'secret']);
   fresh.close();
   expect([await outcomeOf(lagging.edit('home', { doc: fresh.doc })), fresh.read()]).toEqual([1013, '']);
+});
+
+it('takes no text from a node of its cluster that still has a replaced database', async () => {
+  const [replaced, lagging] = await openTwo({ limits }, () => true, [{ ...replicaOfPages, identity: 'restored' }]);
+  const old = lagging.edit('home');
+  old.text.insert(0, 'spam');
+  await expect.poll(async () => (await lagging.stored('home')).text, soon).toBe('spam');
+  const fresh = replaced.edit('home');
+  expect([await outcomeOf(fresh), fresh.read()]).toEqual(['synced', '']);
+  old.close();
+  expect(await outcomeOf(replaced.edit('home', { doc: old.doc }))).toBe(4404);
+});
+
+it('takes the keys of an editor that comes from the node-local database of another node', async () => {
+  const nodeLocal = { strategy: 'multi-leader' } as const;
+  const [first, second] = await openTwo({ limits }, () => false, [nodeLocal, nodeLocal]);
+  const editor = first.edit('home');
+  expect(await outcomeOf(editor)).toBe('synced');
+  editor.close();
+  editor.text.insert(0, 'tea');
+  expect(await outcomeOf(second.edit('home', { doc: editor.doc }))).toBe('synced');
+  await expect.poll(async () => (await second.stored('home')).text, soon).toBe('tea');
+});
+
+it('gives an editor no stamps while an older node would store them as an edit', async () => {
+  const editor = (await open({ mayStampEditors: () => false })).edit('home');
+  expect([await outcomeOf(editor), editor.doc.store.clients.size]).toEqual(['synced', 0]);
 });
 
 it('keeps the editors of a deleted document when another one is purged', async () => {

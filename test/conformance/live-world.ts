@@ -1,5 +1,6 @@
 /** A node with live editing and the database `pages`, and editors for it. */
 
+import { randomUUID } from 'node:crypto';
 import { expect } from 'vitest';
 import { systemClock } from '../../src/core/runtime/system-clock.ts';
 import { PeerInbox } from '../../src/replication/peers/inbox.ts';
@@ -9,6 +10,7 @@ import {
   type LiveDocumentRegistryContext,
 } from '../../src/server/collaborate/live-document-registry.ts';
 import type { Databases } from '../../src/storage/database/databases.ts';
+import type { DatabaseReplicationConfig } from '../../src/storage/database/model.ts';
 import { type LiveEditor, type LiveEditorOptions, openEditor } from '../end-to-end/live-editors.ts';
 import { startTestApp, type TestApp, type TestAppOptions } from './http-app.ts';
 
@@ -35,6 +37,8 @@ export function openLiveDocuments(
   const liveDocuments = new LiveDocumentRegistry({
     inbox: new PeerInbox('n1'),
     node: 'n1',
+    clusterUuid: 'cluster',
+    mayStampEditors: () => true,
     databases,
     clock: systemClock,
     log: { info: () => {}, warn: (_fields, message) => warnings.push(message), error: () => {} },
@@ -59,9 +63,13 @@ export interface World {
   stored(id: string): Promise<{ readonly status: number; readonly text: unknown; readonly _rev: string }>;
 }
 
+/** All worlds have replicas of one database by default, so an editor can move between them. */
+export const replicaOfPages = { strategy: 'multi-leader', reference: 1, identity: 'pages' } as const;
+
 export async function open(
   changes: Partial<LiveDocumentRegistryContext> = {},
   options: TestAppOptions = {},
+  replication: DatabaseReplicationConfig = replicaOfPages,
 ): Promise<World> {
   let liveDocuments: LiveDocumentRegistry | undefined;
   const app = await startTestApp({
@@ -75,7 +83,7 @@ export async function open(
     await app.close();
     defects.push(...app.defects);
   });
-  await app.databases.create('pages');
+  await app.databases.create('pages', { incarnation: randomUUID(), replication });
   return {
     app,
     liveDocuments: liveDocuments!,
@@ -95,18 +103,23 @@ export async function open(
 export async function openTwo(
   changes: Partial<LiveDocumentRegistryContext>,
   isLinked = () => true,
+  replications: readonly DatabaseReplicationConfig[] = [],
 ): Promise<readonly [World, World]> {
   const inboxes = [new PeerInbox('n0'), new PeerInbox('n1')];
   const node = (at: number) =>
-    open({
-      inbox: inboxes[at]!,
-      node: `n${at}`,
-      peers: () => [`n${1 - at}`],
-      ...changes,
-      request: async (_peer, kind, bytes) => {
-        if (!isLinked()) throw new PeerRequestError('link_down', 'not_delivered', 'cut off');
-        return inboxes[1 - at]!.onRequest(`n${at}`, kind, bytes, false);
+    open(
+      {
+        inbox: inboxes[at]!,
+        node: `n${at}`,
+        peers: () => [`n${1 - at}`],
+        ...changes,
+        request: async (_peer, kind, bytes) => {
+          if (!isLinked()) throw new PeerRequestError('link_down', 'not_delivered', 'cut off');
+          return inboxes[1 - at]!.onRequest(`n${at}`, kind, bytes, false);
+        },
       },
-    });
+      {},
+      replications[at],
+    );
   return [await node(0), await node(1)];
 }

@@ -5,15 +5,15 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { WebSocket } from 'ws';
-import { WebsocketProvider } from 'y-websocket';
+import type { WebsocketProvider } from 'y-websocket';
 import * as Y from 'yjs';
 import { SeededRandom } from '../../simulation/random.ts';
 import { SharedText, type TextOptions } from '../../src/sdk/device/text/text.ts';
 import { runBackupCommand } from '../../src/tools/cli/backup.ts';
 import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
+import { runSwitchStrategyCommand } from '../../src/tools/cli/switch.ts';
+import { openEditor } from '../end-to-end/live-editors.ts';
 import { sizeOfRun } from '../runner/cases.ts';
-import { knownDefect } from '../support/known-defect.ts';
 import { blocksOf, paragraph, textOfBlock } from '../support/rich-texts.ts';
 import { LoneNode } from './lone-node.ts';
 
@@ -46,20 +46,29 @@ async function scene() {
   };
 }
 
+async function connectEditor({ node }: LoneNode, doc: Y.Doc): Promise<WebsocketProvider> {
+  const { close, provider } = openEditor(node.url, 'notes', 'a', { doc });
+  onTestFinished(close);
+  await expect.poll(() => provider.synced, soon).toBe(true);
+  return provider;
+}
+
+/** The code with which the node closes the editor for good, or 'synced'. */
+function outcomeOfReturn(provider: WebsocketProvider): Promise<number | 'synced'> {
+  return new Promise((resolve) => {
+    provider.once('closed', ({ code }) => resolve(code));
+    provider.once('sync', () => resolve('synced'));
+    provider.connect();
+  });
+}
+
 async function typedLiveAfterBackup() {
   const world = await scene();
   await world.remote.put({ _id: 'a', text: 'tea' } as never);
   await world.backUp();
   const doc = new Y.Doc();
-  const provider = new WebsocketProvider(`${world.lone.node.url.replace('http', 'ws')}/notes/_collaborate`, 'a', doc, {
-    WebSocketPolyfill: WebSocket as never,
-    disableBc: true,
-  });
-  onTestFinished(() => {
-    provider.destroy();
-    doc.destroy();
-  });
-  await expect.poll(() => provider.synced, soon).toBe(true);
+  onTestFinished(() => doc.destroy());
+  const provider = await connectEditor(world.lone, doc);
   doc.getText('text').insert(3, ' spam');
   await expect.poll(world.stored, soon).toBe('tea spam');
   return { ...world, doc, provider };
@@ -233,25 +242,99 @@ describe('during `tercet restore --replace`', () => {
   });
 });
 
-describe('a live editor that was away brings no later word back', () => {
-  async function storedAfterReturn(flag: string) {
+describe('a live editor that was away', () => {
+  type World = Awaited<ReturnType<typeof typedLiveAfterBackup>>;
+
+  it('brings no later word back after `--overwrite`', async () => {
     const { doc, provider, restore, stored } = await typedLiveAfterBackup();
     provider.disconnect();
-    await restore(flag);
+    await restore('--overwrite');
     doc.getText('text').insert(0, 'hot ');
     provider.connect();
-    await expect.poll(stored, soon).toContain('hot');
-    return stored();
-  }
-
-  it('after `--overwrite`', async () => {
-    expect(await storedAfterReturn('--overwrite')).toBe('hot tea');
+    await expect.poll(stored, soon).toBe('hot tea');
   });
 
-  // A node cannot tell a restored database from a replica that lags.
-  it('after `--replace`', async () => {
-    const text = await storedAfterReturn('--replace');
-    knownDefect(() => expect(text).toBe('hot tea'));
+  it.each<[string, (world: World) => Promise<unknown>, string | undefined]>([
+    ['`--replace`', ({ restore }) => restore(), 'tea'],
+    [
+      'its database was deleted and created again',
+      ({ lone }) => lone.client.deleteDatabase('notes').then(() => lone.client.createDatabase('notes')),
+      undefined,
+    ],
+  ])('is closed at each return after %s, and keeps its text', async (_, replace, text) => {
+    const world = await typedLiveAfterBackup();
+    const { doc, provider, stored } = world;
+    provider.disconnect();
+    await replace(world);
+    for (const keys of ['', 'hot ']) {
+      doc.getText('text').insert(0, keys);
+      expect(await outcomeOfReturn(provider)).toBe(4404);
+      expect([String(doc.getText('text')), await stored()]).toEqual([`${keys}tea spam`, text]);
+    }
+  });
+
+  it.each<[string, (text: Y.Text) => void]>([
+    ['typed', (text) => text.insert(0, 'hot ')],
+    ['deleted', (text) => text.delete(0, 4)],
+  ])('is closed if it has only %s since the backup', async (_, edit) => {
+    const { backUp, doc, provider, restore, stored } = await typedLiveAfterBackup();
+    await backUp();
+    edit(doc.getText('text'));
+    await expect.poll(stored, soon).toBe(String(doc.getText('text')));
+    provider.disconnect();
+    await restore();
+    expect([await outcomeOfReturn(provider), await stored()]).toEqual([4404, 'tea spam']);
+  });
+
+  it('goes on if the backup has all its edits, until a restore takes later ones away', async () => {
+    const { backUp, doc, provider, restore, stored } = await typedLiveAfterBackup();
+    provider.disconnect();
+    await backUp();
+    await restore();
+    expect(await outcomeOfReturn(provider)).toBe('synced');
+    provider.disconnect();
+    doc.getText('text').insert(0, 'hot ');
+    expect(await outcomeOfReturn(provider)).toBe('synced');
+    await expect.poll(stored, soon).toBe('hot tea spam');
+    provider.disconnect();
+    await restore();
+    expect([await outcomeOfReturn(provider), await stored()]).toEqual([4404, 'tea spam']);
+  });
+
+  it('brings its keys to a database that was only switched, and stores no stamp', async () => {
+    const { doc, lone, provider, remote, stored } = await typedLiveAfterBackup();
+    provider.disconnect();
+    expect(await runSwitchStrategyCommand(['notes', 'single-leader', '--url', lone.node.url])).toBe(0);
+    doc.getText('text').insert(0, 'hot ');
+    expect(await outcomeOfReturn(provider)).toBe('synced');
+    await expect.poll(stored, soon).toBe('hot tea spam');
+    expect(atob((await remote.get('a'))!.yjs)).not.toContain('tercet:databases');
+  });
+
+  it("is closed too if it shows a device's text, which gets no version from connecting", async () => {
+    const { backUp, lone, person, restore, stored } = await scene();
+    const ben = await person();
+    ben.text.replace('tea');
+    await ben.send();
+    const provider = await connectEditor(lone, ben.text.doc);
+    expect(ben.text.versions()).toHaveLength(1);
+    ben.text.replace('tea ham');
+    await ben.send();
+    await backUp();
+    const eve = await connectEditor(lone, new Y.Doc());
+    eve.doc.getText('text').insert(0, 'spam ');
+    await expect
+      .poll(async () => [String(ben.text.shared), await stored()], soon)
+      .toEqual(['spam tea ham', 'spam tea ham']);
+    provider.disconnect();
+    await restore();
+    expect([await outcomeOfReturn(provider), await stored()]).toEqual([4404, 'tea ham']);
+
+    const fresh = await connectEditor(lone, new Y.Doc());
+    fresh.disconnect();
+    fresh.doc.getText('text').insert(0, 'hot ');
+    expect(await outcomeOfReturn(fresh)).toBe('synced');
+    await expect.poll(stored, soon).toBe('hot tea ham');
   });
 });
 

@@ -1,4 +1,5 @@
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { Doc } from 'yjs';
 import { type Harness, openHarness, type TestNode } from './harness.ts';
 import { type LiveEditor, type LiveEditorOptions, openEditor } from './live-editors.ts';
 import { createDatabase, untilStatus } from './single-leader-cluster.ts';
@@ -105,6 +106,39 @@ test.each(['single-leader', 'multi-leader'])(
       const stored = async () => (await untilStatus(200, 'GET', `${url}/${database}/home`)).json.text;
       await expect.poll(stored).toBe(eve.read());
     }
+  },
+  90_000,
+);
+
+test.each(['single-leader', 'multi-leader', 'leaderless'])(
+  'a restarted node takes the keys of an editor that was away from a %s database, unless that was created again',
+  async (strategy) => {
+    const database = `away-${strategy}`;
+    const [first, second, third] = nodes as [TestNode, TestNode, TestNode];
+    const doc = new Doc();
+    /** Types without a connection, and connects. Gives the code with which the node closes the editor for good, or 'synced'. */
+    async function bring(keys: string, node: TestNode): Promise<number | 'synced'> {
+      doc.getText('text').insert(0, keys);
+      const { close, provider } = edit(node, database, 'home', { doc });
+      return new Promise<number | 'synced'>((resolve) => {
+        provider.once('closed', ({ code }) => resolve(code));
+        provider.once('sync', () => resolve('synced'));
+      }).finally(close);
+    }
+    const restart = () => third.kill().then(() => third.start());
+    await createDatabase(nodes, database, `strategy=${strategy}`);
+    expect([await bring('', first), await bring('tea', second)]).toEqual(['synced', 'synced']);
+    await restart();
+    expect(await bring('hot ', third)).toBe('synced');
+    const stored = async () => (await untilStatus(200, 'GET', `${first.url}/${database}/home`)).json.text;
+    await expect.poll(stored).toBe('hot tea');
+
+    await untilStatus(200, 'DELETE', `${first.url}/${database}`);
+    for (const { url } of nodes) await untilStatus(404, 'GET', `${url}/${database}`);
+    await createDatabase(nodes, database, `strategy=${strategy}`);
+    await restart();
+    for (const node of nodes) expect(await bring('', node)).toBe(4404);
+    await untilStatus(404, 'GET', `${first.url}/${database}/home`);
   },
   90_000,
 );

@@ -7,6 +7,12 @@ import { messageYjsSyncStep1, messageYjsSyncStep2 } from 'y-protocols/sync';
 import type { Doc } from 'yjs';
 import { limits as nodeLimits } from '../../core/config/config.ts';
 import { exceedsJsonDepth } from '../../core/document/json/nesting.ts';
+import {
+  type DatabaseStamps,
+  encodeDatabaseStamps,
+  isOfReplacedDatabase,
+  splitOffDatabaseStamps,
+} from '../../core/document/text/database-stamps.ts';
 import type { YjsUpdateFragments } from '../../core/document/text/split-updates.ts';
 import { TercetError } from '../../core/errors/errors.ts';
 import type { Clock } from '../../core/runtime/ports.ts';
@@ -20,6 +26,7 @@ import {
   encodePresenceMessages,
   encodeYjsSyncRequest,
   encodeYjsSyncResponse,
+  encodeYjsUpdateMessage,
   type PresenceChange,
   yjsAwarenessMessageType,
   yjsAwarenessQueryType,
@@ -48,6 +55,7 @@ export const editorWebSocketCloseCodes = {
 
 export const nodeLeavingWebSocketCloseReason = 'The node leaves the cluster: connect to another one.';
 export const erasedWebSocketCloseReason = 'The text or its history is erased: open the document anew.';
+const replacedReason = 'The database was restored or created again, and lacks this text: open the document anew.';
 
 /** An editor shows itself under one number, and gets a new one when its tab is loaded again. */
 const clientsMax = 16;
@@ -93,6 +101,8 @@ export interface EditorConnectionContext {
   readonly limits: LiveEditingLimits;
   readonly countRefusal: (limit: string) => void;
   readonly isLeaving: () => boolean;
+  readonly stamps: DatabaseStamps;
+  readonly mayStampEditors: () => boolean;
   readonly onDefect: (error: unknown) => void;
 }
 
@@ -105,7 +115,9 @@ export class EditorConnection implements AccessChangeListener {
   readonly clients = new Set<number>();
   /** The edits that the editor had when it connected, as a state vector of Yjs. */
   #stateVector: Uint8Array | undefined;
-  /** The editor gets no edits of the document, because its own ones may have the same words, or be erased. */
+  /** The editor comes from a database that this one has replaced. It may stay if it brings no edits. */
+  #isOfReplacedDatabase = false;
+  /** The editor gets no edits of the document, because its own ones may have the same words, be erased, or undo a restore. */
   #isSyncWithheld = false;
   #hasSentSyncResponse = false;
   /** Ends when all messages that have arrived are read. */
@@ -255,7 +267,6 @@ export class EditorConnection implements AccessChangeListener {
   }
 
   #handleMessage(message: Uint8Array): Promise<void> | void {
-    const { liveDocument } = this.#context;
     const decoder = createDecoder(message);
     const kind = readVarUint(decoder);
     switch (kind) {
@@ -264,14 +275,7 @@ export class EditorConnection implements AccessChangeListener {
         const bytes = readVarUint8Array(decoder);
         if (step === messageYjsSyncStep2) return this.#edit(bytes, true).then(() => this.#onSyncResponse());
         if (step !== messageYjsSyncStep1) return this.#edit(bytes, false);
-        this.#checkSummaryLength(bytes);
-        this.#stateVector = bytes;
-        // One byte is the state vector of an empty text.
-        this.#isSyncWithheld =
-          !this.#hasSentSyncResponse &&
-          bytes.length > 1 &&
-          (liveDocument.hasInferredEditSince(bytes) || liveDocument.isAcrossErasure(bytes));
-        return this.#isSyncWithheld ? undefined : this.#sendSyncResponse(bytes);
+        return this.#onSyncRequest(bytes);
       }
       case yjsAwarenessMessageType:
         return this.#takePresence(readVarUint8Array(decoder));
@@ -282,15 +286,29 @@ export class EditorConnection implements AccessChangeListener {
     }
   }
 
+  #onSyncRequest(stateVector: Uint8Array): Promise<void> | undefined {
+    const { liveDocument } = this.#context;
+    this.#checkSummaryLength(stateVector);
+    const { known, stamps } = splitOffDatabaseStamps(stateVector);
+    this.#stateVector = known;
+    this.#isOfReplacedDatabase = isOfReplacedDatabase(stamps, this.#context.stamps);
+    // One byte is the state vector of an empty text.
+    const mayNotFit = () =>
+      known.length > 1 && (liveDocument.hasInferredEditSince(known) || liveDocument.isAcrossErasure(known));
+    this.#isSyncWithheld = !this.#hasSentSyncResponse && (this.#isOfReplacedDatabase || mayNotFit());
+    return this.#isSyncWithheld ? undefined : this.#sendSyncResponse(known);
+  }
+
   #onSyncResponse(): Promise<void> | undefined {
     this.#hasSentSyncResponse = true;
     return this.#isSyncWithheld ? this.#sendSyncResponse(this.#stateVector!) : undefined;
   }
 
   #sendSyncResponse(known: Uint8Array): Promise<void> {
-    const { liveDocument } = this.#context;
+    const { liveDocument, mayStampEditors, stamps } = this.#context;
     return liveDocument.betweenChanges(() => {
-      this.#isSyncWithheld = false;
+      this.#isSyncWithheld = this.#isOfReplacedDatabase = false;
+      if (mayStampEditors()) this.send(encodeYjsUpdateMessage(encodeDatabaseStamps(stamps)));
       this.send(encodeYjsSyncResponse(known, liveDocument.doc));
     }, this);
   }
@@ -330,10 +348,11 @@ export class EditorConnection implements AccessChangeListener {
     const { isLeaving, liveDocument } = this.#context;
     // No other node would copy these edits.
     if (isLeaving()) return this.close(editorWebSocketCloseCodes.stopping, nodeLeavingWebSocketCloseReason);
-    const edits = await scheduleYjsUpdateSplitJob([update], this.tenant);
+    const edits = await scheduleYjsUpdateSplitJob([update], this.tenant, 'splitYjsUpdatesOfEditor');
     this.#checkSummaryLength(edits.snapshot);
     // Each editor answers when it connects, also one who may only read.
     if ((isSyncResponse || this.#mayWrite === 'unknown') && (await liveDocument.has(edits, this))) return;
+    if (this.#isOfReplacedDatabase) return this.close(editorWebSocketCloseCodes.gone, replacedReason);
     const known = isSyncResponse ? this.#stateVector : undefined;
     if (known !== undefined && liveDocument.bringsErasedEdits(edits, known))
       return this.close(editorWebSocketCloseCodes.gone, erasedWebSocketCloseReason);

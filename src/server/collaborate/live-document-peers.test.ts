@@ -12,6 +12,7 @@ it('counts a node as open whose join overtakes its answer that the live document
   let response = (_bytes: Uint8Array) => {};
   const others = new LiveDocumentPeers({
     key,
+    stamps: () => ({ address: 1, database: 2 }),
     doc,
     awareness: new Awareness(doc),
     clock: systemClock,
@@ -33,7 +34,7 @@ it('counts a node as open whose join overtakes its answer that the live document
     onChange: () => {},
   });
   const joining = others.join();
-  await others.serve('n2', { ...key, kind: 0, onBehalfOf: '', bytes: encodeStateVector(doc) });
+  await others.serve('n2', { ...key, kind: 0, onBehalfOf: '', bytes: encodeStateVector(doc), stamps: [] });
   response(liveDocumentNotOpenResponse);
   await joining;
   expect(others.open).toEqual(['n2']);

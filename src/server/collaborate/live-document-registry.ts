@@ -5,8 +5,14 @@
  */
 
 import { WebSocketServer } from 'ws';
+import {
+  type DatabaseStamps,
+  databaseStampsOf,
+  isOfReplacedDatabase,
+} from '../../core/document/text/database-stamps.ts';
 import { failure, TercetError } from '../../core/errors/errors.ts';
 import { BackgroundTask } from '../../core/runtime/background-task.ts';
+import { sha256Digest128 } from '../../core/runtime/digest.ts';
 import type { Logger } from '../../core/runtime/logger.ts';
 import { MemoryLedger } from '../../core/runtime/memory-ledger.ts';
 import type { Clock } from '../../core/runtime/ports.ts';
@@ -53,6 +59,7 @@ const replacedReason = 'The database has been switched or replaced: connect agai
 
 export interface LiveDocumentRegistryContext {
   readonly node: string;
+  readonly clusterUuid: string;
   readonly databases: Databases;
   readonly clock: Clock;
   readonly log: Logger;
@@ -63,6 +70,8 @@ export interface LiveDocumentRegistryContext {
   readonly leader: (database: string) => string | undefined;
   /** Whether this node is being removed from the cluster, or has been. */
   readonly isLeaving: () => boolean;
+  /** False while a node runs a release that would store an editor's stamps as an edit. */
+  readonly mayStampEditors: () => boolean;
   readonly inbox: PeerInbox;
   readonly request: (
     peer: string,
@@ -84,7 +93,7 @@ interface OpenDatabase {
   readonly liveDocuments: Map<string, LiveDocument>;
   database: Database;
   /** Tells a replica that follows this one from another database of the same name. */
-  origin: string;
+  stamps: DatabaseStamps;
   /** As of the last look for erased documents. */
   erasures: Erasures;
   stopWatching: () => void;
@@ -137,9 +146,10 @@ export class LiveDocumentRegistry implements LiveEditingService {
       throw failure('service_unavailable', `${liveDocument.editors.size} people edit this document already.`, {
         limit: 'liveEditorsMax',
       });
+    const { stamps } = this.#openDatabase(database.name);
     const { head, socket } = takeOver();
     this.#sockets.handleUpgrade(request, socket, head, (webSocket) => {
-      const { clock, isLeaving, onDefect } = this.#context;
+      const { clock, isLeaving, mayStampEditors, onDefect } = this.#context;
       const editor = new EditorConnection(webSocket, {
         clock,
         liveDocument,
@@ -147,6 +157,8 @@ export class LiveDocumentRegistry implements LiveEditingService {
         tenant,
         countRefusal,
         isLeaving,
+        stamps,
+        mayStampEditors,
         onDefect,
         limits: this.#limits,
       });
@@ -157,11 +169,13 @@ export class LiveDocumentRegistry implements LiveEditingService {
 
   async #serve(from: string, bytes: Uint8Array): Promise<Uint8Array> {
     const frame = decodeLiveEditingFrame(bytes);
-    if (frame.kind === persistLiveEditsFrameKind && this.#context.databases.has(frame.database))
-      return this.#storeFor(from, frame);
-    return (
-      this.#open.get(frame.database)?.liveDocuments.get(frame.id)?.serve(from, frame) ?? liveDocumentNotOpenResponse
-    );
+    const open = this.#open.get(frame.database);
+    const mustStore = frame.kind === persistLiveEditsFrameKind && this.#context.databases.has(frame.database);
+    const stamps = mustStore ? this.#stampsOf(frame.database) : open?.stamps;
+    // One of the two nodes may not have heard yet that the database was replaced.
+    if (stamps === undefined || isOfReplacedDatabase(frame.stamps, stamps)) return liveDocumentNotOpenResponse;
+    if (mustStore) return this.#storeFor(from, frame);
+    return open?.liveDocuments.get(frame.id)?.serve(from, frame) ?? liveDocumentNotOpenResponse;
   }
 
   /** Stores a document for a node that cannot do it. The document is opened here, if nobody has. */
@@ -230,6 +244,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
     const liveDocument = new LiveDocument({
       ...context,
       database: () => open.database,
+      stamps: () => open.stamps,
       id,
       limits: this.#limits,
       opener,
@@ -269,7 +284,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
     const open = {
       liveDocuments,
       database,
-      origin: this.#originOf(name),
+      stamps: this.#stampsOf(name),
       erasures: erasuresOf(database),
       stopWatching: this.#watch(database, liveDocuments),
     };
@@ -295,12 +310,12 @@ export class LiveDocumentRegistry implements LiveEditingService {
     const database = databases.has(name) ? databases.get(name) : undefined;
     const isSame =
       database !== undefined &&
-      (this.#originOf(name) === open.origin || database.incarnation === open.database.incarnation);
+      (this.#stampsOf(name).database === open.stamps.database || database.incarnation === open.database.incarnation);
     if (!isSame) {
       this.#dropAsGone(open.liveDocuments);
       return;
     }
-    open.origin = this.#originOf(name);
+    open.stamps = this.#stampsOf(name);
     if (database !== open.database) this.#move(open, database);
     // This node may be no owner of the database that follows the switch.
     if (database.gate.isClosed)
@@ -334,12 +349,15 @@ export class LiveDocumentRegistry implements LiveEditingService {
           this.#drop(liveDocument, editorWebSocketCloseCodes.gone, erasedWebSocketCloseReason);
   }
 
-  /** The identity with which the database was created. It stays through switches and forced memberships. */
-  #originOf(name: string): string {
-    const { databases } = this.#context;
+  /** They follow from the identity with which the database was created. It stays through switches and forced memberships. */
+  #stampsOf(name: string): DatabaseStamps {
+    const { clusterUuid, databases, node } = this.#context;
     const replication = databases.replication(name);
     const identity = 'identity' in replication ? replication.identity : databases.get(name).incarnation;
-    return identityForInstanceStartTime(identity, replication).split('.', 1)[0]!;
+    const origin = identityForInstanceStartTime(identity, replication).split('.', 1)[0]!;
+    // A node-local database has another origin on each node, and none of them has replaced another.
+    const place = replication.reference === undefined ? `${clusterUuid}/${node}` : clusterUuid;
+    return databaseStampsOf({ place, name, origin }, sha256Digest128);
   }
 
   #dropAsGone(liveDocuments: OpenDatabase['liveDocuments']): void {

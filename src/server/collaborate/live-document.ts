@@ -79,7 +79,7 @@ const transientStatuses: ReadonlySet<number> = new Set([404, 409, 429]);
 
 export interface LiveDocumentContext
   extends LiveDocumentStorageContext,
-    Pick<LiveDocumentPeersContext, 'clock' | 'onDefect' | 'peers' | 'request'> {
+    Pick<LiveDocumentPeersContext, 'clock' | 'onDefect' | 'peers' | 'request' | 'stamps'> {
   readonly node: string;
   /** The user who has opened the live document. Undefined when another node has asked for it. */
   readonly opener: Tenant | undefined;

@@ -90,9 +90,10 @@ export interface AppliedTextChange {
 export async function scheduleYjsUpdateSplitJob(
   updates: readonly Uint8Array[],
   tenant: Tenant,
+  name: 'splitYjsUpdates' | 'splitYjsUpdatesOfEditor' = 'splitYjsUpdates',
 ): Promise<YjsUpdateFragments> {
   const weight = updates.reduce((sum, { length }) => sum + length, 0);
-  const steps = await scheduleMergeJob({ tenant, name: 'splitYjsUpdates', read: () => ({ input: updates, weight }) });
+  const steps = await scheduleMergeJob({ tenant, name, read: () => ({ input: updates, weight }) });
   if (steps === undefined) throw new RangeError('the bytes are no edits of Yjs');
   return steps;
 }

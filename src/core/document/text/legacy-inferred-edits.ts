@@ -8,6 +8,7 @@
  */
 
 import { createSnapshot, type Doc, type Snapshot } from 'yjs';
+import { isDatabaseStamp } from './database-stamps.ts';
 import { plainTextOfYjsDoc, textAtYjsSnapshot, yjsSnapshotHasAllEditsOf } from './shared-text.ts';
 import { textAuthorshipRecordsOf } from './text-authorship.ts';
 import { diffTextByWords, splitTextIntoLines, splitTextIntoWords, wordCharacterPattern } from './text-diff.ts';
@@ -23,7 +24,9 @@ const noLetter = new RegExp(`(?!${wordCharacterPattern}).`, 'su');
 /** Whether a state may have an unrecorded inferred edit, beyond the edits that it shares with another one. */
 export function mayHaveUnrecordedInferredTextEdit(doc: Doc, state: Snapshot, shared: Snapshot): boolean {
   const markerAuthors = [
-    ...[...doc.store.clients.keys()].filter((author) => yjsAuthorCategoryOf(author) !== 'editor'),
+    ...[...doc.store.clients.keys()].filter(
+      (author) => yjsAuthorCategoryOf(author) !== 'editor' && !isDatabaseStamp(author),
+    ),
     ...textAuthorshipRecordsOf(doc).map(({ client }) => client),
     ...yjsClientIdsOfTextMetadata(doc),
   ];

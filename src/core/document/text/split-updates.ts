@@ -21,6 +21,7 @@ import {
   Skip,
   UpdateEncoderV1,
 } from 'yjs';
+import { isDatabaseStamp } from './database-stamps.ts';
 import { readTextEditProvenance, type TextEditProvenance } from './text-provenance.ts';
 
 const depthMax = 256;
@@ -50,13 +51,20 @@ export interface YjsUpdateFragments {
 }
 
 /** Undefined when some of the bytes are no edits. */
-export function fragmentYjsUpdates(updates: readonly Uint8Array[]): YjsUpdateFragments | undefined {
+export function fragmentYjsUpdates(
+  updates: readonly Uint8Array[],
+  isLeftOut: (author: number) => boolean = () => false,
+): YjsUpdateFragments | undefined {
   try {
-    return split(updates);
+    return split(updates, isLeftOut);
   } catch {
     // Yjs throws errors of all kinds for bytes that it cannot read.
     return undefined;
   }
+}
+
+export function fragmentYjsUpdatesOfEditor(updates: readonly Uint8Array[]): YjsUpdateFragments | undefined {
+  return fragmentYjsUpdates(updates, isDatabaseStamp);
 }
 
 /** A piece comes after the pieces that it refers to. */
@@ -66,10 +74,13 @@ export function* iterateYjsUpdateFragments({ steps }: YjsUpdateFragments): Gener
     yield { author: readVarUint(decoder), values: readVarUint(decoder), update: readVarUint8Array(decoder) };
 }
 
-function split(encoded: readonly Uint8Array[]): YjsUpdateFragments {
+function split(encoded: readonly Uint8Array[], isLeftOut: (author: number) => boolean): YjsUpdateFragments {
   const updates = encoded.map((update) => decodeUpdate(update));
-  const pieces = updates.flatMap(({ structs }) => structs).filter((piece) => !(piece instanceof Skip));
+  const pieces = updates
+    .flatMap(({ structs }) => structs)
+    .filter((piece) => !(piece instanceof Skip || isLeftOut(piece.id.client)));
   const deletions = mergeDeleteSets(updates.map(({ ds }) => ds));
+  for (const author of deletions.clients.keys()) if (isLeftOut(author)) deletions.clients.delete(author);
   const clocks = new Map<number, number>();
   const steps = createEncoder();
   let count = pieces.length;

@@ -21,6 +21,7 @@ import {
   snapshot,
 } from 'yjs';
 import { isJsonObject } from '../json/json-values.ts';
+import { isDatabaseStamp } from './database-stamps.ts';
 import { keepsTextHistory } from './history-setting.ts';
 import { diffRichText, isRichText } from './rich-text.ts';
 import { wasTextEverConverted } from './rich-text-conversion.ts';
@@ -225,6 +226,6 @@ export function yjsSnapshotOfVersion(doc: Doc, count: number): Snapshot {
 function newEdits(doc: Doc, present = snapshot(doc)): Snapshot | undefined {
   const entries = entriesOf(doc);
   const writers = new Set([doc.clientID, ...entries.map(({ client }) => client)]);
-  const clocks = new Map([...present.sv].filter(([client]) => !writers.has(client)));
+  const clocks = new Map([...present.sv].filter(([client]) => !writers.has(client) && !isDatabaseStamp(client)));
   return subtractYjsSnapshot(createSnapshot(present.ds, clocks), unionYjsSnapshots(entries.map(({ state }) => state)));
 }

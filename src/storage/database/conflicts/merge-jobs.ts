@@ -12,7 +12,7 @@ import {
   reviewPushedRevision,
 } from '../../../core/document/merge/pushed-revision.ts';
 import { attachCrdtState } from '../../../core/document/text/shared-text.ts';
-import { fragmentYjsUpdates } from '../../../core/document/text/split-updates.ts';
+import { fragmentYjsUpdates, fragmentYjsUpdatesOfEditor } from '../../../core/document/text/split-updates.ts';
 import { TercetError } from '../../../core/errors/errors.ts';
 import { sha256Digest128 } from '../../../core/runtime/digest.ts';
 import { hasFlaggedRichText } from '../restored-content.ts';
@@ -37,7 +37,8 @@ export interface AttachCrdtStateInput {
 }
 
 const jobs = {
-  splitYjsUpdates: fragmentYjsUpdates,
+  splitYjsUpdates: (updates: readonly Uint8Array[]) => fragmentYjsUpdates(updates),
+  splitYjsUpdatesOfEditor: fragmentYjsUpdatesOfEditor,
   computeReconnectRepairEdits: computeEditorReconnectRepairs,
   computeHistoryVersionEdits: computeYjsEditsForHistoryEntry,
   computeRichTextRepairEdits,
