@@ -111,6 +111,73 @@ it.each([{}, { resolver: 'merge' }] as const)(
   },
 );
 
+it.each([
+  { contested: 'a counter', titles: ['a', 'a'], change: { n: 6 }, sides: [{ n: 6 }] },
+  {
+    contested: 'a counter and a title',
+    titles: ['a', 'b'],
+    change: { title: 'c' },
+    sides: [{ title: 'a' }, { title: 'c' }],
+  },
+])('keeps two equal resolutions of $contested', async ({ change, sides, titles }) => {
+  const { world, atNode } = await openNotes({ fields });
+  await atNode.put({ _id: 'job', n: 0 });
+  const [ann, ben] = [world.phone('notes'), world.phone('notes')];
+  const untilBothShow = async (sideCount: number) => {
+    for (const { notes } of [ann, ben]) {
+      const count = async () =>
+        (await collect(notes.conflicts()))[0]?.sides.length ?? Number(!!(await notes.get('job')));
+      await expect.poll(count).toBe(sideCount);
+    }
+  };
+  const apart = async (ofBoth: (notes: typeof ann.notes, at: number) => Promise<unknown>, ofAnn = {}) => {
+    await ben.offline(async () => {
+      for (const [at, { notes }] of [ann, ben].entries()) await ofBoth(notes, at);
+      await ann.notes.update('job', patch(ofAnn));
+      await ann.notes.sent();
+    });
+    await ben.notes.synced();
+  };
+  await untilBothShow(1);
+  await atNode.remove((await atNode.get('job'))!);
+  await untilBothShow(0);
+  // The counters of a document that is written anew have nothing in common.
+  await apart(async (notes, at) => {
+    await notes.put({ _id: 'job', n: 0, title: titles[at]! });
+    await notes.update('job', patch({ n: at + 1 }));
+  });
+  await untilBothShow(2);
+  const merged = { n: 5, title: 'a' };
+  await apart(async (notes) => notes.settle((await collect(notes.conflicts()))[0]!, { merged }), change);
+  const found = await world.sidesOf<Required<Note>>('job');
+  expect(found.sort((a, b) => a.title.localeCompare(b.title))).toMatchObject(sides);
+});
+
+it('keeps equal edits of a document that two new devices have created, when one of them changes it again', async () => {
+  const { world, values } = await openNotes({ resolver: 'merge' });
+  const [ann, ben] = [world.phone('notes'), world.phone('notes')];
+  await ben.offline(() =>
+    ann.offline(async () => {
+      for (const { notes } of [ann, ben]) {
+        await notes.put({ _id: 'job', n: 0 });
+        await notes.update('job', patch({ n: 1 }));
+      }
+    }),
+  );
+  const cleo = world.phone('notes');
+  await ben.offline(async () => {
+    await ann.notes.synced();
+    await expect.poll(() => cleo.notes.get('job')).toMatchObject({ n: 1 });
+  });
+  await cleo.offline(async () => {
+    await cleo.notes.update('job', patch({ n: 2 }));
+    await ben.notes.synced();
+    await values();
+  });
+  await cleo.notes.synced();
+  expect((await values()).sort()).toEqual([1, 2]);
+});
+
 /** Equal sides at the node, whose authors have gone. */
 async function withUnjoinedSides() {
   const { world, values } = await openNotes();

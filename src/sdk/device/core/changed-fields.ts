@@ -1,8 +1,9 @@
 /** Lists the fields in which two bodies differ, by their paths. The device remembers its own writes and saves by these paths. */
 
 import { isJsonObject, ownFieldIfJsonObject } from '../../../core/document/json/json-values.ts';
+import { digestOfString } from '../../../core/document/merge/field-versions.ts';
 import type { DeviceWriteContext } from './document-entry.ts';
-import { type DeviceEdit, encodeUtf8 } from './edits.ts';
+import type { DeviceEdit } from './edits.ts';
 
 /** Attachments count as one more object, as they do in a merge. */
 export function writableFieldsOf({ attachments = [], body }: Pick<DeviceEdit, 'attachments' | 'body'>): unknown {
@@ -30,7 +31,7 @@ export function isObjectOrMissing(value: unknown): boolean {
 }
 
 export function hashOfFieldValue(value: unknown, { digest }: DeviceWriteContext): string {
-  return digest(encodeUtf8(JSON.stringify(value) ?? '')).slice(0, 12);
+  return digestOfString(JSON.stringify(value) ?? '', digest).slice(0, 12);
 }
 
 export function fieldNamesOfPath(path: string): string[] {

@@ -15,7 +15,9 @@ import { canonicalJson } from '../../../core/document/json/canonical-json.ts';
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import type { MultiParentRevision } from '../../../core/document/merge/conflict-resolution.ts';
 import type { KnownWrite } from '../../../core/document/merge/edit-field-versions.ts';
+import { diffDocumentFields, type FieldDifference } from '../../../core/document/merge/field-differences.ts';
 import { revisionDigestUnderRules } from '../../../core/document/merge/field-rule-flags.ts';
+import { documentRuleScope, ruleScopeAtPath } from '../../../core/document/merge/field-rules.ts';
 import { decodeFieldVersions, emptyVersionVector } from '../../../core/document/merge/field-versions.ts';
 import { fieldVersionsForLocalEdit } from '../../../core/document/merge/recorded-field-versions.ts';
 import { formatTallies } from '../../../core/document/merge/tallied-fields.ts';
@@ -26,6 +28,7 @@ import {
   yieldingKindOf,
 } from '../../../core/document/merge/yielding-roots.ts';
 import { liveLeafRevisionsOf, parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
+import { writableFieldsOf } from './changed-fields.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,
@@ -107,7 +110,7 @@ export function applyDeviceEdit(
   const attachmentDigests = attachments.map(({ blob, name }) => [name, blob] as const);
   // The key makes two people's equal edits two revisions.
   const isResolution = parents.length > 1;
-  const idempotencyKey = isDefault || (isResolution && !mayKeyResolution(entry, parents, context)) ? undefined : writer;
+  const idempotencyKey = isDefault || (isResolution && !mayKeyResolution(entry, wanted, context)) ? undefined : writer;
   // An edit without field versions must not have the flag, so that a node derives them.
   const flagged = yields
     ? digestOfYieldingRoot(digest, yields)
@@ -117,15 +120,18 @@ export function applyDeviceEdit(
   return { entry: addUnsentRevision(entry, rev, made, context), rev };
 }
 
-/** Where the sides differ in their tallies, a resolution begins new ones. Two equal resolutions would then conflict again. */
-function mayKeyResolution(
-  entry: DeviceDocumentEntry,
-  parents: readonly RevisionId[],
-  { takesKeys }: DeviceWriteContext,
-) {
-  return (
-    takesKeys && new Set(parents.map((each) => talliesOfVersion(findRevisionInDeviceEntry(entry, each)))).size === 1
-  );
+/**
+ * A choice among different tallies begins new ones, so two equal choices would conflict again if they had keys. They need none:
+ * later edits of a counter or set are differences, and replace nobody's choice.
+ */
+function mayKeyResolution(entry: DeviceDocumentEntry, edit: DeviceEdit, { rules, takesKeys }: DeviceWriteContext) {
+  if (!takesKeys) return false;
+  const sides = edit.parents.map((each) => findRevisionInDeviceEntry(entry, each));
+  if (new Set(sides.map(talliesOfVersion)).size === 1) return true;
+  const fields = [edit, ...sides].map((each) => (each ? writableFieldsOf(each) : {}) as JsonObject);
+  const scope = documentRuleScope(rules);
+  const isTallied = ({ path }: FieldDifference) => ['counter', 'set'].includes(ruleScopeAtPath(scope, path).rule);
+  return ![...diffDocumentFields({}, fields)].every(isTallied);
 }
 
 /** Equal for two versions whose counters and sets have the same edits. */
