@@ -5,7 +5,6 @@ import { SeededRandom } from '../../simulation/random.ts';
 import type { Settings } from '../../src/sdk/device/device.ts';
 import { collect } from '../client/scene.ts';
 import { sizeOfRun } from '../runner/cases.ts';
-import { knownDefect } from '../support/known-defect.ts';
 import { type Card, type Cards, noNetwork, pullsOnly, RuledWorld, soon, strategies } from './ruled-world.ts';
 import { brokenLawsOf, type Deed, type Fields } from './story-model.ts';
 
@@ -15,9 +14,7 @@ const names = ['title', 'col'] as const;
 const stepCount = 24;
 
 /** Stories that have shown a fault: equal resolutions, and sides whose field versions cannot be compared. */
-const findings = [118, 1_022, 7_019, 7_085, 7_109, 8_129];
-/** See "Values that return" in known-defects.md. */
-const defects = [7_074];
+const findings = [118, 1_022, 7_019, 7_074, 7_085, 7_109, 8_129];
 
 const fieldsOf = ({ col, title }: Card): Fields => ({ col, title });
 
@@ -138,9 +135,7 @@ async function tell(settings: Settings, seed: number): Promise<void> {
     const sides = (winner ? [winner, ...others] : []).map((side) => fieldsOf(side!));
     const deeds = story.deeds.filter((deed) => deed.id === id);
     const told = `seed ${seed}, ${id} has ${JSON.stringify(sides)}\n${story.lines.join('\n')}\n`;
-    const expectLaws = () => expect(brokenLawsOf(deeds, sides, settings.fields !== undefined), told).toEqual([]);
-    if (id === 'a' && defects.includes(seed)) knownDefect(expectLaws);
-    else expectLaws();
+    expect(brokenLawsOf(deeds, sides, settings.fields !== undefined), told).toEqual([]);
     for (const person of people) expect(await person.shown(id), told).toEqual(await remote.get(id));
   }
 }
@@ -154,8 +149,6 @@ const databases = strategies.flatMap((strategy) => [
 describe.each(databases)('under %j', (settings) => {
   const first = 1_000 * databases.indexOf(settings);
   const drawn = Array.from({ length: sizeOfRun(12, 300) }, (_, at) => first + at);
-  const seeds = [
-    ...new Set([...drawn, ...[...findings, ...defects].filter((seed) => seed >= first && seed < first + 1_000)]),
-  ];
+  const seeds = [...new Set([...drawn, ...findings.filter((seed) => seed >= first && seed < first + 1_000)])];
   it.each(seeds)('no deed of a person is silently gone in story %i', (seed) => tell(settings, seed));
 });

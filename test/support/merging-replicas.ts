@@ -67,12 +67,14 @@ export class MergingTestReplica implements DocumentHistoryReader {
   readonly #times = new Map<RevisionId, number | undefined>();
   readonly #name = String(processes++);
   #runs = new FieldWriteIdAllocator(String(processes++));
-  /** False for PouchDB, and for a node of an earlier release. */
-  readonly #keepsFieldVersions: boolean;
+  /** False for PouchDB, for a node of an earlier release, and for a replica that has not heard of the rule. */
+  keepsFieldVersions: boolean;
+  /** It has the field versions only of live leaves when it edits, so it begins new ones where a node would go on. */
+  isDevice = false;
 
   constructor({ keepsFieldVersions = true, rules = undefined as FieldRules | undefined } = {}) {
     this.rules = rules;
-    this.#keepsFieldVersions = keepsFieldVersions;
+    this.keepsFieldVersions = keepsFieldVersions;
   }
 
   readonly contentOf = (revision: RevisionId) => this.#contents.get(revision);
@@ -102,11 +104,17 @@ export class MergingTestReplica implements DocumentHistoryReader {
     const idempotencyKey = request?.key ?? (this.rules && this.#name);
     const edit = { parents, deleted, body: content.body, attachmentDigests, idempotencyKey };
     const revision = deriveRevisionId(edit, revisionDigestUnderRules(digest, this.rules));
+    const { live } = this;
     this.#add(revision, parents, deleted, content);
-    if (!this.#keepsFieldVersions) return revision;
+    if (!this.keepsFieldVersions) return revision;
     const author = { digest, runs: this.#runs, isRepeatable: request !== undefined, follows: request?.follows };
     this.#times.set(revision, this.nowMs);
-    this.#fieldVersions.set(revision, fieldVersionsForLocalEdit(this, revision, author));
+    const ofDevice = {
+      ...this,
+      contentOf: (each: RevisionId) => (each === revision || live.includes(each) ? this.contentOf(each) : undefined),
+      fieldVersionsOf: (each: RevisionId) => (live.includes(each) ? this.fieldVersionsOf(each) : undefined),
+    };
+    this.#fieldVersions.set(revision, fieldVersionsForLocalEdit(this.isDevice ? ofDevice : this, revision, author));
     return revision;
   }
 
@@ -116,7 +124,7 @@ export class MergingTestReplica implements DocumentHistoryReader {
   }
 
   /** Only leaves are copied, each with its tree path. The other parents of earlier merges stay unknown. */
-  pull(from: MergingTestReplica, withFieldVersions = this.#keepsFieldVersions && from.#keepsFieldVersions): this {
+  pull(from: MergingTestReplica, withFieldVersions = this.keepsFieldVersions && from.keepsFieldVersions): this {
     for (const { deleted, derivedFrom, revision } of revisionTreeLeavesOf(from.graph, digest)) {
       if (findRevisionGraphNode(this.graph, revision) !== undefined && !looksLikeDerivedTombstone(revision)) continue;
       const path = derivedFrom
@@ -129,7 +137,7 @@ export class MergingTestReplica implements DocumentHistoryReader {
       if (withFieldVersions) this.graph = addRevision(this.graph, { revision, parents, deleted, stored: true }).graph;
       const given = withFieldVersions ? from.fieldVersionsOf(revision) : undefined;
       if (withFieldVersions) this.#times.set(revision, from.timeOf(revision));
-      if (this.#keepsFieldVersions)
+      if (this.keepsFieldVersions)
         this.#fieldVersions.set(revision, fieldVersionsForForeignRevision(this, revision, this.#runs, given));
     }
     return this;
@@ -151,7 +159,7 @@ export class MergingTestReplica implements DocumentHistoryReader {
       else if (result.kind === 'merged')
         for (const made of [result.revision, ...(result.further ?? [])]) {
           this.#add(made.revision, made.parents, made.deleted, made);
-          if (this.#keepsFieldVersions) this.#fieldVersions.set(made.revision, made.marks);
+          if (this.keepsFieldVersions) this.#fieldVersions.set(made.revision, made.marks);
           this.merges.add(made.revision);
         }
       else {
@@ -162,7 +170,7 @@ export class MergingTestReplica implements DocumentHistoryReader {
     throw new Error('the rule goes on making revisions');
   }
 
-  compact({ keepsOutlines = this.#keepsFieldVersions } = {}): this {
+  compact({ keepsOutlines = this.keepsFieldVersions } = {}): this {
     const old = [...this.#contents.keys()].filter((revision) => !isLeafRevision(this.graph, revision));
     for (const revision of old)
       this.#fieldVersions.set(revision, keepsOutlines ? fieldVersionsAfterCompaction(this, revision) : undefined);

@@ -13,6 +13,7 @@ import { addRevision, emptyRevisionGraph, findRevisionGraphNode } from '../../co
 import { addRevisionPath } from '../../core/document/graph/revision-path.ts';
 import { looksLikeDerivedTombstone } from '../../core/document/graph/tree-projection.ts';
 import { isJsonObject } from '../../core/document/json/json-values.ts';
+import { deriveComparableFieldVersions } from '../../core/document/merge/common-origin.ts';
 import { findUnseenFieldWrites } from '../../core/document/merge/field-merge.ts';
 import { wasMadeUnderFieldRules } from '../../core/document/merge/field-rule-flags.ts';
 import { documentRuleScope, type FieldRuleScope } from '../../core/document/merge/field-rules.ts';
@@ -25,7 +26,6 @@ import {
 } from '../../core/document/merge/field-versions.ts';
 import {
   type DocumentHistoryReader,
-  deriveComparableFieldVersions,
   deriveFieldVersionsFromAncestors,
 } from '../../core/document/merge/traced-field-versions.ts';
 import { sha256Digest128 } from '../../core/runtime/digest.ts';

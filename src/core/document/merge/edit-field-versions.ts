@@ -107,7 +107,7 @@ interface EditContext extends FieldWriteIdOptions {
   writes: number;
 }
 
-/** @param parents at least one, the tree parent first */
+/** @param parents at least one, the tree parent first. The origins of the others count as ordinary writes */
 export function computeEditFieldVersions(
   parents: readonly VersionedField<FieldVersions>[],
   revision: RevisionId,
@@ -118,10 +118,6 @@ export function computeEditFieldVersions(
   const [treeParent] = parents;
   assert(treeParent, 'only an edit with a parent is compared');
   const { origin } = treeParent.vector;
-  assert(
-    parents.every(({ vector }) => vector.origin === origin),
-    'field versions of two origins are not compared',
-  );
   const replaced = replaces && writeIdOfRevision(replaces, digest);
   const context = { ...author, writeId: writeIdOfRevision(revision, digest), replaced, writes: 0 };
   const fields = subfieldVectorsAfterEdit(parents, value, '', context);

@@ -41,7 +41,7 @@ export interface FieldVersionVector {
 }
 
 export interface FieldVersions extends FieldVersionVector {
-  /** The revision with which the field versions began, unless it is the document's first. Those of two origins cannot be compared. */
+  /** The revision with which the field versions began, unless it is the document's first. See common-origin.ts. */
   readonly origin?: FieldWriteId | undefined;
   /** Whether a tombstone deleted the whole document, or one side of a conflict. Its `heads` name it if its time counts (deletions.ts). */
   readonly isDeletion?: boolean | undefined;

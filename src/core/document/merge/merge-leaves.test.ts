@@ -118,7 +118,8 @@ describe('a contested field', () => {
   it('comes to rest beside a side that was created apart and has no field versions', () => {
     const [a] = contested();
     const unrelated = new MergingTestReplica({ keepsFieldVersions: false }).change({ d: 0 }).change({ d: 1 });
-    expect(a.pull(unrelated).resolveConflicts().sides).toHaveLength(3);
+    const { sides } = a.pull(unrelated).resolveConflicts();
+    expect(new Set(sides)).toEqual(new Set([1, 2].map((c) => ({ a: 1, b: 1, c, d: 1 }))));
   });
 
   it('stays resolved when an edit of another field arrives late', () => {

@@ -19,7 +19,6 @@
 import { assert } from '../../errors/errors.ts';
 import type { AttachmentStub } from '../document.ts';
 import { type DigestFunction, generationOf, type RevisionId, revisionGenerationMax } from '../graph/revision.ts';
-import { revisionGraphNodeOf } from '../graph/revision-graph.ts';
 import { derivedTombstoneIdOf } from '../graph/tree-projection.ts';
 import { compareLeavesByWinnerRule } from '../graph/winner.ts';
 import { compareHlcStamps } from '../hlc-stamp.ts';
@@ -27,6 +26,7 @@ import { canonicalStoredJson } from '../json/canonical-json.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import { hasSameContent } from '../same-content.ts';
 import { descendsFromTextMerge, digestWithTextMergeFlag } from '../text/text-merge-flag.ts';
+import { deriveComparableFieldVersions } from './common-origin.ts';
 import {
   type ConflictResolution,
   createMergeRevision,
@@ -59,7 +59,6 @@ import { formatTallies } from './tallied-fields.ts';
 import { planTextFieldMerge } from './text-field-merge.ts';
 import {
   type DocumentHistoryReader,
-  deriveComparableFieldVersions,
   deriveFieldVersionsFromAncestors,
   type RevisionWithFieldVersions,
   readStoredFieldVersions,
@@ -180,15 +179,19 @@ function comparableSides(
   });
   let fieldVersions = plain.map(({ stored }) => stored);
   const areComparable = () => fieldVersions.every((each) => each && each.origin === fieldVersions[0]?.origin);
-  // Leaves that say the same may have counted different edits.
+  // Leaves that say the same may have different writes, or have counted different edits.
   const { hasTallies } = documentRuleScope(history.rules);
-  if (hasTallies || plain.some(({ text }) => text !== plain[0]!.text)) {
+  if (hasTallies || plain.some(({ text }) => text !== plain[0]!.text) || fieldVersions.some(Boolean)) {
     const revisions = live.map(({ revision }) => revision);
     fieldVersions = fieldVersions.map(
       (own, at) => own ?? deriveFieldVersionsFromAncestors(history, revisions[at]!)?.vector,
     );
-    if (!areComparable())
-      fieldVersions = deriveComparableFieldVersions(history, revisions)?.map((each) => each.vector) ?? fieldVersions;
+    const rebased = areComparable() ? undefined : deriveComparableFieldVersions(history, revisions);
+    if (rebased)
+      fieldVersions = plain.map(({ stored }, at) => {
+        const { vector } = rebased[at]!;
+        return stored && stored.origin === vector.origin ? stored : vector;
+      });
   }
   const first = fieldVersions.find((each) => each !== undefined);
   const comparable = plain.flatMap((side, at) =>
@@ -202,10 +205,9 @@ function comparableSides(
   return plain.flatMap((side): Side[] => {
     const twin = comparable.find(({ leaf }) => leaf === side.leaf) ?? twins.get(side.text);
     if (twin === undefined || twin.leaf === side.leaf) return twin ? [{ ...twin, isTwin: false }] : [];
-    // The writes of an edit must outlast it, or a concurrent value would replace them without a conflict.
-    const isEdit = revisionGraphNodeOf(history.graph, side.leaf.revision).parents.length < 2;
-    const own = isEdit && twin.vector !== emptyVersionVector ? side.stored : undefined;
-    return [{ ...side, vector: own ? { ...own, origin: twin.vector.origin } : twin.vector, isTwin: true }];
+    // Its recorded writes must outlast it, or a concurrent value would replace them without a conflict.
+    const vector = side.stored ? { ...side.stored, origin: twin.vector.origin } : twin.vector;
+    return [{ ...side, vector, isTwin: true }];
   });
 }
 
@@ -264,10 +266,13 @@ function goalsOf(
   );
   // Under rules, the writes of sides that are not updated may be more than a vector keeps (crowded-heads.ts).
   const isCrowd = rules !== undefined && joined.length > updatedSidesMax;
-  // Field versions alone are worth a revision only if they are kept, or each revision would call for another. Those of texts are not.
-  const areVersionsWanted = sides.every(keepsFieldVersions) && new Set(ownTexts).size === 1 && !isCrowd;
   // Traced field versions depend on the history that a replica knows, and the id of a merge must not.
-  const areStored = sides.every(({ vector, stored }) => stored === vector);
+  const areStored = sides.every(({ stored }) => stored);
+  const staying = new Set(joined.map(({ indexes }) => indexes[0]));
+  const endsStoredWrites = sides.some(({ stored }, at) => stored && !staying.has(at));
+  // Where field versions get lost on the way, each revision that only records them would call for another, unless it ends a side.
+  // Those of texts are worth no revision.
+  const areVersionsWanted = (areStored || endsStoredWrites) && new Set(ownTexts).size === 1 && !isCrowd;
   const isContested = joined.length > 1;
   return joined.map((result, rank) => {
     const [side, ...others] = result.indexes.map((at) => sides[at]!) as [Side, ...Side[]];
@@ -310,11 +315,6 @@ function stateOfSide(side: Side, { areVersionsWanted, next, result, tallies }: S
   if (!hasSameContent(side.leaf, next) || tallies !== '') return 'behind';
   if (areVersionsWanted && next.marks !== undefined && findUnseenFieldWrites([side], result)) return 'behind';
   return side.stored === undefined || side.stored.origin !== side.vector.origin ? 'new_origin' : 'current';
-}
-
-/** False when the history has replaced them under their own origin, as it does beside a leaf that cannot be compared. */
-function keepsFieldVersions({ stored, vector }: Side): boolean {
-  return stored !== undefined && (stored === vector || stored.origin !== vector.origin);
 }
 
 /** By content and name. Of equal contents the one that was attached last counts, because somebody may have corrected its type. */

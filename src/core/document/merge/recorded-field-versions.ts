@@ -8,7 +8,6 @@ import { findRevisionGraphNode, revisionGraphNodeOf } from '../graph/revision-gr
 import { countsOf, encodeTombstoneVersions } from './deleted-counts.ts';
 import { withDeletionFacts } from './deletions.ts';
 import type { FieldWriteIdAllocator, FieldWriteIdOptions } from './edit-field-versions.ts';
-import { diffDocumentFields } from './field-differences.ts';
 import { findWritesUniqueToConflictSide } from './field-merge.ts';
 import { documentRuleScope } from './field-rules.ts';
 import {
@@ -51,16 +50,7 @@ export function fieldVersionsForLocalEdit(
   const [first, ...others] = parents;
   const own = first && withInitialFieldVersions(history, revision);
   if (!own) return undefined;
-  // No vectors show the choice against a side of another origin. A concurrent value would replace it without a conflict.
-  const rejected = others.flatMap((side) =>
-    !deleted && side && !side.isOutline && side.vector.origin !== first.vector.origin ? [side.value] : [],
-  );
-  const choices = Array.from(
-    rejected.length > 0 ? diffDocumentFields({}, [own.value, ...rejected]) : [],
-    ({ path }) => ({ path }),
-  );
-  const knownWrites = [...(author.knownWrites ?? []), ...choices];
-  const edit = deriveFromParents([first, ...others], [revision, own], { ...author, knownWrites });
+  const edit = deriveFromParents([first, ...others], [revision, own], author);
   const vector = rules ? ruledLocalEdit(history, [revision, edit], parents, author) : edit.vector;
   if (!deleted) return encodeFieldVersions(vector);
   const tallied = parents.flatMap((parent, at) =>

@@ -7,7 +7,6 @@
  * may have that content, and then merges.
  */
 
-import { assert } from '../../errors/errors.ts';
 import { type DigestFunction, generationOf, type RevisionId } from '../graph/revision.ts';
 import { findRevisionGraphNode, type RevisionGraph, revisionGraphNodeOf } from '../graph/revision-graph.ts';
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
@@ -25,13 +24,10 @@ import {
   digestOfString,
   type FieldVersions,
   type FieldVersionVector,
-  type FieldWriteId,
   initialFieldVersions,
   mergeableFieldsOf,
   type RevisionBodyAndAttachments,
   type VersionedField,
-  versionedFieldNamesOf,
-  versionedSubfieldOf,
 } from './field-versions.ts';
 
 /** What a replica has of a document. */
@@ -106,23 +102,28 @@ export function withInitialFieldVersions(
 }
 
 /**
- * Leaves out a further parent that is unknown or has another origin. The revision then counts as the writer of what it
- * took from there.
+ * Leaves out a further parent that is unknown. The revision then counts as the writer of what it took from there.
  * @param own the revision, whose own field versions do not count
  */
 export function deriveFromParents(
-  [first, ...others]: readonly [RevisionWithFieldVersions, ...(RevisionWithFieldVersions | undefined)[]],
+  parents: readonly [RevisionWithFieldVersions, ...(RevisionWithFieldVersions | undefined)[]],
   [revision, own]: readonly [RevisionId, RevisionWithFieldVersions],
   author: FieldWriteIdOptions,
 ): RevisionWithFieldVersions {
-  const parents = [first, ...others].flatMap((each) =>
-    each && each.vector.origin === first.vector.origin ? [each] : [],
+  const [after, ...before] = withComparableValues(
+    [own, ...parents.filter((each) => each !== undefined)],
+    author.digest,
   );
-  const hasOutline = [own, ...parents].some(({ isOutline }) => isOutline);
-  const compared = ({ isOutline, value }: RevisionWithFieldVersions) =>
-    hasOutline && !isOutline ? outlineOf(value, author.digest) : value;
-  const before = parents.map((parent) => ({ ...parent, value: compared(parent) }));
-  return { ...own, vector: computeEditFieldVersions(before, revision, compared(own), author) };
+  return { ...own, vector: computeEditFieldVersions(before, revision, after!.value, author) };
+}
+
+/** All become outlines if one of them is an outline. */
+export function withComparableValues(
+  revisions: readonly RevisionWithFieldVersions[],
+  digest: DigestFunction,
+): readonly RevisionWithFieldVersions[] {
+  if (!revisions.some(({ isOutline }) => isOutline)) return revisions;
+  return revisions.map((each) => (each.isOutline ? each : { ...each, value: outlineOf(each.value, digest) }));
 }
 
 /** The tree path from a revision back to the nearest one that has field versions. Empty when none is near. */
@@ -183,80 +184,4 @@ function forksOf({ nodes }: RevisionGraph): ReadonlySet<RevisionId> {
     named.add(parent);
   }
   return forks;
-}
-
-/**
- * Gives new field versions to leaves whose own ones cannot be compared. It uses the revisions where their histories part, back to one from
- * which all come. Merges that crossed have several of them:
- *
- *     O ── A1 ── A2 ── M1        M1 merges A2 and B1        O is the origin, A1 and B1 are made from it,
- *      └── B1 ── B2 ── M2        M2 merges B2 and A1        and both M1 and M2 from A1 and B1
- */
-export function deriveComparableFieldVersions(
-  history: DocumentHistoryReader,
-  leaves: readonly RevisionId[],
-): readonly RevisionWithFieldVersions[] | undefined {
-  const sources = sourcesOf(history.graph, leaves);
-  if (sources === undefined) return undefined;
-  // Each content is asked for, also after one was missing, so that a caller can fetch all at once.
-  const contents = [...sources].map(
-    ([each, nearest]) => [each, nearest, withInitialFieldVersions(history, each)] as const,
-  );
-  const versioned = new Map<RevisionId, RevisionWithFieldVersions>();
-  const versionedAs = (revision: RevisionId) => {
-    const found = versioned.get(revision);
-    assert(found, 'an ancestor gets its field versions before its descendants');
-    return found;
-  };
-  for (const [revision, nearest, own] of contents.reverse()) {
-    if (own === undefined) return undefined;
-    const before = nearest.map(versionedAs);
-    const recorded = readStoredFieldVersions(history, revision);
-    // The origin of field versions stands for all earlier writes, and may have written nothing itself.
-    const isNew = (writeId: FieldWriteId) =>
-      writeId !== recorded?.origin && own.descendsFrom(writeId) && !before.some((each) => each.descendsFrom(writeId));
-    const [first, ...others] = before.map((source) =>
-      recorded ? { ...source, value: differingAtNewWrites(source.value, { ...own, vector: recorded }, isNew) } : source,
-    );
-    versioned.set(revision, first ? deriveFromParents([first, ...others], [revision, own], history) : own);
-  }
-  return leaves.map(versionedAs);
-}
-
-/** Makes an ancestor differ from a revision in each field that was written since, also where the write brought the old value back. */
-function differingAtNewWrites(
-  ancestor: JsonObject,
-  own: VersionedField,
-  isNew: (writeId: FieldWriteId) => boolean,
-): JsonObject {
-  const fields = [...versionedFieldNamesOf([own])].flatMap((name): [string, unknown][] => {
-    const [before, field] = [ownFieldIfJsonObject(ancestor, name), versionedSubfieldOf(own, name)];
-    if (isJsonObject(before)) return [[name, differingAtNewWrites(before, field, isNew)]];
-    return field.vector.heads.some(isNew) ? [[name, !field.value]] : [];
-  });
-  return { ...ancestor, ...Object.fromEntries(fields) };
-}
-
-/** The leaves and the revisions where histories part, each with the nearest such ancestors. Undefined when history is missing. */
-function sourcesOf(graph: RevisionGraph, leaves: readonly RevisionId[]): Map<RevisionId, RevisionId[]> | undefined {
-  const sources = new Map<RevisionId, RevisionId[]>();
-  const descendants = new Map(leaves.map((leaf) => [leaf, new Set<RevisionId>()]));
-  const given = new Set(leaves);
-  let hasRoot = false;
-  for (const { parents, revision } of graph.nodes) {
-    let own = descendants.get(revision);
-    if (own === undefined) continue;
-    descendants.delete(revision);
-    // In the review of a pushed revision, one of the given revisions may be an ancestor of another.
-    if (own.size !== 1 || given.has(revision)) {
-      for (const descendant of own) sources.get(descendant)!.push(revision);
-      sources.set(revision, []);
-      if (descendants.size === 0 && !hasRoot) break;
-      own = new Set([revision]);
-    }
-    if (parents.length === 0 && generationOf(revision) > 1) return undefined;
-    hasRoot ||= parents.length === 0;
-    for (const parent of parents) descendants.set(parent, new Set([...(descendants.get(parent) ?? []), ...own]));
-  }
-  return descendants.size === 0 ? sources : undefined;
 }
