@@ -316,7 +316,9 @@ describe('among 3,000 cards', () => {
     const [fake, timers] = [setTimeout, vi.fn(setTimeout)];
     Object.assign(globalThis, { setTimeout: timers });
     const first = await ask().finally(() => Object.assign(globalThis, { setTimeout: fake }));
-    expect(timers.mock.results.map(({ value }) => value.hasRef())).toEqual([false]);
+    // The device has no node, and waits a while before it tries to sync again.
+    const ofBuild = timers.mock.results.filter((_, at) => timers.mock.calls[at]![1] === undefined);
+    expect(ofBuild.map(({ value }) => value.hasRef())).toEqual([false]);
     expect(await workOf(ask)).toBe(3_000);
     await vi.advanceTimersByTimeAsync(1_000);
     expect(await workOf(ask)).toBeLessThan(20);
