@@ -64,9 +64,8 @@ export function deriveComparableFieldVersions(
   };
   for (const { nearest, own, recorded, revision } of contents.reverse()) {
     if (own === undefined) return undefined;
-    const [first, ...others] = (recorded ? sourcesBefore(recorded.vector.origin, sources, history) : nearest).map(
-      versionedAs,
-    );
+    const before = recorded ? sourcesBefore(revision, recorded.vector.origin, sources, history) : nearest;
+    const [first, ...others] = before.map(versionedAs);
     if (first === undefined) versioned.set(revision, recorded ?? own);
     else if (recorded) versioned.set(revision, rebased(recorded, [first, ...others], history.digest));
     else versioned.set(revision, deriveFromParents([first, ...others], [revision, own], history));
@@ -76,16 +75,19 @@ export function deriveComparableFieldVersions(
   return leaves.map(versionedAs).map((leaf) => ({ ...leaf, vector: { ...leaf.vector, origin } }));
 }
 
-/** The nearest sources among the origin and its ancestors. */
+/** The nearest sources from which both a revision and its origin come. A device may name any origin, and a merge that of another side. */
 function sourcesBefore(
+  revision: RevisionId,
   origin: FieldWriteId | undefined,
   sources: Sources,
   { digest, graph }: DocumentHistoryReader,
 ): RevisionId[] {
-  const isOrigin = ({ revision }: RevisionGraphNode) =>
-    generationOf(revision) === generationOfWrite(origin!) && writeIdOfRevision(revision, digest) === origin;
+  const isOrigin = ({ revision: each }: RevisionGraphNode) =>
+    generationOf(each) === generationOfWrite(origin!) && writeIdOfRevision(each, digest) === origin;
   const node = origin === undefined ? undefined : graph.nodes.find(isOrigin);
-  const all = node ? [...revisionWithAncestors(graph, node.revision)].filter((each) => sources.has(each)) : [];
+  if (node === undefined) return [];
+  const [own, ofOrigin] = [revisionWithAncestors(graph, revision), revisionWithAncestors(graph, node.revision)];
+  const all = [...ofOrigin].filter((each) => sources.has(each) && own.has(each) && each !== revision);
   const farther = new Set(all.flatMap((each) => sources.get(each)!));
   return all.filter((each) => !farther.has(each));
 }
