@@ -6,6 +6,7 @@ import { writeUpdate } from 'y-protocols/sync';
 import { messageSync } from 'y-websocket';
 import { applyUpdate, Doc, encodeStateAsUpdate } from 'yjs';
 import { listConcurrentLineEdits } from '../../src/core/document/text/concurrent-line-edits.ts';
+import { disableTextHistory, dropUnwantedTextHistory } from '../../src/core/document/text/history-setting.ts';
 import { attachCrdtState } from '../../src/core/document/text/shared-text.ts';
 import { sha256Digest128 as digest } from '../../src/core/runtime/digest.ts';
 import { SharedText } from '../../src/sdk/device/text/text.ts';
@@ -199,6 +200,18 @@ it.each(['Ann', 'Ben'])('devices and their node have the same clash when %s was 
   for (const person of [ann, ben]) await expect.poll(() => clashesOf(person), soon).toEqual(ham);
 });
 
+it('an editor that collects garbage has one state, whichever of two deleted blocks had its keys', () => {
+  const before = encodeStateAsUpdate(writePlan({ doc: new Doc() }).doc);
+  const [one, other] = [0, 1].map((line) => {
+    const doc = Object.assign(new Doc(), { clientID: 1 });
+    applyUpdate(doc, before);
+    editInTiptap(doc, [line, 0], typing('ham'));
+    blocksOf(doc).delete(0, 2);
+    return encodeStateAsUpdate(doc);
+  });
+  expect(one).toEqual(other);
+});
+
 describe.each([true, false])('live editing (history: %s)', (history) => {
   /** An editor whose edits go to the node only when the test sends them, and which gets no edits of others. */
   function delayed({ doc: from, provider }: LiveEditor) {
@@ -257,19 +270,67 @@ describe.each([true, false])('live editing (history: %s)', (history) => {
     await expectEverywhere([['', 'teapots']]);
   });
 
-  // The editor has deleted the keys by then, and the node cannot tell that from a person's deletion.
-  it('keeps unsent keys whose editor has heard of the deletion before its connection broke', async () => {
-    const { ann, ben, storedHeading, world } = await together();
-    ben.provider.disconnect();
-    makeHeading(ann);
-    addHam(ben);
-    await storedHeading();
-    applyUpdate(ben.doc, encodeStateAsUpdate(ann.doc));
-    editInTiptap(ben.doc, [0, 4], typing('s'));
-    ben.provider.connect();
-    await expect.poll(() => world.stored('a'), soon).toMatchObject({ text: 'Plans\nBuy tea' });
-    const clashes = clashesIn(await world.stored('a'));
-    knownDefect(() => expect(clashes).toEqual(ham));
+  describe('when an editor has heard of the heading, and its connection broke before its keys left', () => {
+    async function clashesAfterReturn(
+      gc: boolean,
+      beforeHearing: (ben: Editor) => void,
+      afterHearing = (_: Editor) => {},
+    ) {
+      const { ann, ben, storedHeading, world } = await together();
+      ben.doc.gc = gc;
+      ben.provider.disconnect();
+      makeHeading(ann);
+      beforeHearing(ben);
+      await storedHeading();
+      applyUpdate(ben.doc, encodeStateAsUpdate(ann.doc));
+      afterHearing(ben);
+      editInTiptap(ben.doc, [0, 4], typing('s'));
+      ben.provider.connect();
+      await expect.poll(async () => (await world.stored('a')).text, soon).toMatch(/^Plans/);
+      const clashes = clashesIn(await world.stored('a'));
+      for (const editor of [ann, ben]) await expect.poll(() => clashesOf(editor), soon).toEqual(clashes);
+      return clashes;
+    }
+    const unread = [['', '…']];
+    const replaceOwnBlock = ({ doc }: Editor) => {
+      editInTiptap(doc, [0, 4], typing('!'));
+      editInTiptap(doc, [0, 0], blockCommands.heading);
+    };
+    const dropNewBlock = ({ doc }: Editor) => {
+      blocksOf(doc).push([paragraph('spam')]);
+      blocksOf(doc).delete(2);
+    };
+
+    it('keeps the keys that its document still has', async () => {
+      expect(await clashesAfterReturn(false, addHam, replaceOwnBlock)).toEqual(ham);
+    });
+
+    it('tells of the keys that its document has dropped', async () => {
+      expect(await clashesAfterReturn(true, addHam)).toEqual(unread);
+    });
+
+    it('tells of the keys of which its document has kept only the place', async () => {
+      const dropContents = ({ doc }: Editor) => {
+        disableTextHistory(doc);
+        dropUnwantedTextHistory(doc);
+      };
+      expect(await clashesAfterReturn(false, addHam, dropContents)).toEqual(unread);
+    });
+
+    it.each([true, false])('makes no clash of keys that its person has deleted (gc: %s)', async (gc) => {
+      const mistype = ({ doc }: Editor) => {
+        editInTiptap(doc, [0, 4], typing('x'));
+        editInTiptap(doc, [0, 4], deleting(1));
+      };
+      for (const edit of [mistype, replaceOwnBlock, dropNewBlock])
+        expect(await clashesAfterReturn(gc, edit)).toEqual([]);
+    });
+
+    // Yjs sends the dropped keys of both blocks as lengths, which do not name their block.
+    it('tells of dropped keys also if its person has replaced another block', async () => {
+      const clashes = await clashesAfterReturn(true, addHam, replaceOwnBlock);
+      knownDefect(() => expect(clashes).toEqual(unread));
+    });
   });
 
   it.each([1, 2])('unites the keys that were on their way, at %i nodes', async (nodes) => {
@@ -307,6 +368,22 @@ describe.each([true, false])('live editing (history: %s)', (history) => {
     slowBen.send();
     editInTiptap(slowBen.doc, [0, 4], typing('s'));
     slowBen.send();
+    await expect.poll(() => world.stored('a'), soon).toMatchObject({ text: 'Plans' });
+    await expectEverywhere([]);
+  });
+
+  it.each([true, false])('nor if their editor returns with that deletion (gc: %s)', async (gc) => {
+    const { ann, ben, expectEverywhere, world } = await together();
+    ben.doc.gc = gc;
+    ben.provider.disconnect();
+    addHam(ben);
+    const early = delayed({ ...ann, doc: ben.doc });
+    editInTiptap(early.doc, [1, 0], blockCommands.delete);
+    early.send();
+    await expect.poll(() => world.stored('a'), soon).toMatchObject({ text: 'Plan' });
+    applyUpdate(ben.doc, encodeStateAsUpdate(early.doc));
+    editInTiptap(ben.doc, [0, 4], typing('s'));
+    ben.provider.connect();
     await expect.poll(() => world.stored('a'), soon).toMatchObject({ text: 'Plans' });
     await expectEverywhere([]);
   });

@@ -380,7 +380,7 @@ export class LiveDocument {
       throw liveEditingLimitError('liveStateBytesMax', 'The text and its history are too long.');
     this.#checkMemoryQuota(tenant);
     try {
-      await text.apply(edits, { ...source, mustGoOn });
+      await text.apply(edits, { ...source, isReturningEditor: source.known !== undefined, mustGoOn });
     } finally {
       // Edits that follow unknown ones take memory without a change of the text.
       memory.accountTextSize(text.memoryBytes, tenant);

@@ -34,6 +34,7 @@ import {
   type YjsUpdateFragment,
   type YjsUpdateFragments,
 } from '../../core/document/text/split-updates.ts';
+import { findUnsentKeys } from '../../core/document/text/unsent-keys.ts';
 import { subtractYjsDeletions, unionYjsDeletions, type YjsDeletions } from '../../core/document/text/yjs-snapshots.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../../core/runtime/time-slices.ts';
 import { scheduleMergeJob } from '../../storage/database/conflicts/merge-queue.ts';
@@ -69,6 +70,8 @@ export interface YjsEditOriginAndTenant {
   readonly tenant: Tenant;
   /** The state vector of a sender whose edits have all its deletions. Lost words are then read as that sender showed them. */
   readonly known?: ReadonlyMap<number, number> | undefined;
+  /** The sender is an editor that was not connected. */
+  readonly isReturningEditor?: boolean;
   /** Throws when the remaining steps have to be left out. @param spentMs the time that the earlier ones took */
   readonly mustGoOn?: (spentMs: number) => void;
 }
@@ -178,21 +181,29 @@ export class TimeSlicedYjsDoc {
     } finally {
       const change = this.#partial;
       this.#partial = undefined;
-      const lost = this.#takeLostWords(edits, source);
+      const lost = this.#takeLostWords(edits, source, change?.before);
       if (change !== undefined && !this.doc.isDestroyed) this.#onChange({ ...change, ...kind, lost });
     }
   }
 
-  #takeLostWords(edits: YjsUpdateFragments, { known }: YjsEditOriginAndTenant): readonly LostWords[] {
+  /** @param before undefined when the edits have changed nothing */
+  #takeLostWords(
+    edits: YjsUpdateFragments,
+    { isReturningEditor, known }: YjsEditOriginAndTenant,
+    before: AppliedTextChange['before'] | undefined,
+  ): readonly LostWords[] {
     const [made, retried] = [unionYjsDeletions(this.#deletions.made.splice(0)), this.#deletions.retried.splice(0)];
-    if (made.clients.size === 0) return [];
-    const sent = unionYjsDeletions([decodeSnapshot(edits.snapshot).ds, ...retried]);
+    if (before === undefined || (made.clients.size === 0 && !isReturningEditor)) return [];
+    const [own, awaited] = [decodeSnapshot(edits.snapshot).ds, unionYjsDeletions(retried)];
+    const sent = unionYjsDeletions([own, awaited]);
     // Either the sender has deleted the line, which this text showed until now, or the sender has typed into it.
     const wasShown = (letter: ID, line: ID) =>
       isDeleted(sent, line)
         ? isDeleted(made, letter)
         : letter.clock < (known?.get(letter.client) ?? 0) && !isDeleted(sent, letter);
-    return findLostWords(this.doc, subtractYjsDeletions(made, sent), wasShown);
+    const lost = findLostWords(this.doc, subtractYjsDeletions(made, sent), wasShown);
+    if (!isReturningEditor) return lost;
+    return [...lost, ...findUnsentKeys(this.doc, { before, made, sent: subtractYjsDeletions(own, awaited) })];
   }
 
   async #applyInSlices(edits: YjsUpdateFragments, { mustGoOn, origin, tenant }: YjsEditOriginAndTenant): Promise<void> {
