@@ -4,7 +4,7 @@ import { createEncoder, toUint8Array, writeVarUint } from 'lib0/encoding';
 import { afterEach, describe, expect, it } from 'vitest';
 import { writeUpdate } from 'y-protocols/sync';
 import { messageSync } from 'y-websocket';
-import { applyUpdate, Doc, encodeStateAsUpdate } from 'yjs';
+import { applyUpdate, Doc, encodeStateAsUpdate, type XmlElement } from 'yjs';
 import { listConcurrentLineEdits } from '../../src/core/document/text/concurrent-line-edits.ts';
 import { disableTextHistory, dropUnwantedTextHistory } from '../../src/core/document/text/history-setting.ts';
 import { attachCrdtState } from '../../src/core/document/text/shared-text.ts';
@@ -14,7 +14,7 @@ import { LoneNode } from '../device/lone-node.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
 import { sizeOfRun } from '../runner/cases.ts';
 import { knownDefect } from '../support/known-defect.ts';
-import { blocksOf, paragraph } from '../support/rich-texts.ts';
+import { blocksOf, element, paragraph } from '../support/rich-texts.ts';
 import { blockCommands, deleting, editInTiptap, linesShownBy, pressEnter, typing } from '../support/tiptap.ts';
 import { closeAll, open, openTwo } from './live-world.ts';
 import { clashesIn, mergeOf, openText, RichTextStory, wordsIn } from './rich-text-story.ts';
@@ -38,6 +38,16 @@ function typeKeys({ doc }: Editor, column: number, keys: string): void {
 }
 
 const addHam = (editor: Editor) => typeKeys(editor, 7, ' and ham');
+const picture = [['', '<image alt="a cup" src="tea.png">']];
+
+function addImage({ doc }: Editor, src = 'tea.png'): XmlElement {
+  const image = element('image');
+  for (const [name, value] of Object.entries({ src, alt: 'a cup', width: 80 }))
+    image.setAttribute(name, value as string);
+  (blocksOf(doc).get(1) as XmlElement).push([image]);
+  return image;
+}
+
 const makeHeading = ({ doc }: Editor) => editInTiptap(doc, [1, 0], blockCommands.heading);
 const clashesOf = ({ doc }: Editor) => [...listConcurrentLineEdits(doc).values()].map(({ sides }) => sides);
 
@@ -130,6 +140,32 @@ describe('a merge', () => {
     editInTiptap(ben.doc, [1, 15], deleting(1));
     typeKeys(ben, 2, 'ou');
     expect(clashesIn(mergeOf(before, ann.draft.value, ben.draft.value))).toEqual([['', 'Buouy and scones 🫖']]);
+  });
+
+  it('names an image that was added to the block, once, and no empty block or image that its author took back', () => {
+    const { ann, before, ben } = apart();
+    makeHeading(ann);
+    addImage(ben, 'spam.png');
+    const block = blocksOf(ben.doc).get(1) as XmlElement;
+    block.delete(1);
+    block.push([element('hardBreak'), element('paragraph')]);
+    addImage(ben);
+    const merged = mergeOf(before, ann.draft.value, ben.draft.value);
+    expect(clashesIn(merged)).toEqual(picture);
+    expect(mergeOf(before, ben.draft.value, ann.draft.value)).toEqual(merged);
+    ben.draft.change(merged);
+    expect(clashesOf(ben)).toEqual(picture);
+  });
+
+  it('names no image that the other side had seen, and only the beginning of a long source', () => {
+    const { ann, before, ben } = apart();
+    addImage(ben);
+    ann.draft.change(ben.draft.value!);
+    blocksOf(ann.doc).delete(1);
+    addImage(ben, 'x'.repeat(10_000));
+    expect(clashesIn(mergeOf(before, ann.draft.value, ben.draft.value))).toEqual([
+      ['', `<image alt="a cup" src="${'x'.repeat(500)}…">`],
+    ]);
   });
 
   it('brings no removed clash back, and lists only the words that were typed since', () => {
@@ -260,6 +296,16 @@ describe.each([true, false])('live editing (history: %s)', (history) => {
     await expectEverywhere(ham);
   });
 
+  it('names the image of an editor that returns after the block was replaced', async () => {
+    const { ann, ben, expectEverywhere, storedHeading } = await together();
+    ben.provider.disconnect();
+    makeHeading(ann);
+    addImage(ben);
+    await storedHeading();
+    ben.provider.connect();
+    await expectEverywhere(picture);
+  });
+
   it('keeps the words when the editor that has replaced the block returns', async () => {
     const { ann, ben, expectEverywhere, world } = await together();
     ann.provider.disconnect();
@@ -303,6 +349,10 @@ describe.each([true, false])('live editing (history: %s)', (history) => {
 
     it('keeps the keys that its document still has', async () => {
       expect(await clashesAfterReturn(false, addHam, replaceOwnBlock)).toEqual(ham);
+    });
+
+    it('names the image that its document still has', async () => {
+      expect(await clashesAfterReturn(false, addImage)).toEqual(picture);
     });
 
     it('tells of the keys that its document has dropped', async () => {

@@ -138,15 +138,15 @@ function excerptOf(before: string, after: string): string {
   if (after.length <= wholeLinesLengthMax) return after;
   let [excerpt, at] = ['', 0];
   for (const [count, change] of diffTextByWords(before, after).entries()) {
-    excerpt += elided(before.slice(at, change.index), count > 0 ? contextLength : 0, contextLength) + change.insert;
+    excerpt += elideText(before.slice(at, change.index), count > 0 ? contextLength : 0, contextLength) + change.insert;
     at = endOf(change);
   }
-  excerpt += elided(before.slice(at), contextLength, 0);
-  return elided(excerpt, excerptLengthMax, 0);
+  excerpt += elideText(before.slice(at), contextLength, 0);
+  return elideText(excerpt, excerptLengthMax, 0);
 }
 
 /** Keeps so many characters at each end, and splits no surrogate pair. */
-function elided(text: string, first: number, last: number): string {
+export function elideText(text: string, first: number, last: number): string {
   const head = [...text.slice(0, 2 * first)].slice(0, first).join('');
   const tail = last > 0 ? [...text.slice(-2 * last)].slice(-last).join('') : '';
   return head.length + tail.length < text.length ? `${head}…${tail}` : text;

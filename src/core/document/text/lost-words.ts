@@ -10,10 +10,12 @@
  * 2. A record has whole words, because an editor that sends a difference takes some letters of a new word from its neighbour.
  * 3. A line has one record. Replicas lose different parts of what somebody types, so a record names its letters, and a join unites them.
  * 4. A record gives way only to one with more letters, or with the same ones and a lower key. So crossing joins never delete both.
+ * 5. A lost element without children, such as an image, has a record of its own, whose letters spell its tag.
  */
 
 import {
   ContentString,
+  ContentType,
   createID,
   type Doc,
   getItem,
@@ -24,19 +26,23 @@ import {
   iterateDeletedStructs,
   type Snapshot,
   snapshot,
+  XmlElement,
   XmlText,
 } from 'yjs';
 import type { DigestFunction } from '../graph/revision.ts';
 import { isJsonObject } from '../json/json-values.ts';
-import { clashesName, recordClash } from './concurrent-line-edits.ts';
+import { clashesName, elideText, recordClash } from './concurrent-line-edits.ts';
 import { isTextPieceInYjsSnapshot } from './text-pieces.ts';
 import { subtractYjsDeletions, unionYjsDeletions, type YjsDeletions } from './yjs-snapshots.ts';
+
+/** An attribute may hold a whole picture. */
+const attributeLengthMax = 500;
 
 /** Letters of one author whose clocks follow each other. */
 type Run = readonly [client: number, clock: number, letters: string];
 
 export interface LostWords {
-  /** Names the `XmlText` that had the words. */
+  /** Names the `XmlText` that had the words, or the element of rule 5. */
   readonly line: string;
   readonly runs: readonly Run[];
 }
@@ -66,14 +72,16 @@ export function findLostWords(
   wasShown: (letter: ID, line: ID) => boolean,
 ): readonly LostWords[] {
   if (lost.clients.size === 0) return [];
-  const lines = new Set<XmlText>();
+  const [lines, tags] = [new Set<XmlText>(), [] as LostWords[]];
   doc.transact((transaction) =>
     iterateDeletedStructs(transaction, lost, (piece) => {
-      if (piece instanceof Item && piece.parent instanceof XmlText && piece.parent._item) lines.add(piece.parent);
+      if (!(piece instanceof Item)) return;
+      if (piece.parent instanceof XmlText && piece.parent._item) lines.add(piece.parent);
+      tags.push(...tagOf(piece, lost));
     }),
   );
   const isLost = (letter: ID) => isDeleted(lost, letter);
-  return [...lines].map((line) => {
+  const words = [...lines].map((line) => {
     const { id } = line._item!;
     const letters = itemsOf(line)
       .flatMap(({ content, id }) =>
@@ -87,6 +95,24 @@ export function findLostWords(
     });
     return { line: `${id.client} ${id.clock}`, runs: runsOf(kept) };
   });
+  return [...words, ...tags];
+}
+
+/** Rule 5. Only a schema tells an empty block from other content, so the element needs an attribute that is a string, as a source is. */
+function tagOf({ content, id }: Item, lost: YjsDeletions): readonly LostWords[] {
+  const element = content instanceof ContentType && content.type;
+  if (!(element instanceof XmlElement) || element._start !== null) return [];
+  const attributes = [...element._map.keys()].sort().flatMap((name) => {
+    const item = element._map.get(name)!;
+    const value: unknown = item.content.getContent().at(-1);
+    if (typeof value !== 'string' || !isDeleted(lost, item.lastId)) return [];
+    return { id: item.lastId, text: `${name}=${JSON.stringify(elideText(value, attributeLengthMax, 0))}` };
+  });
+  if (attributes.length === 0) return [];
+  const tag = `<${element.nodeName} ${attributes.map(({ text }) => text).join(' ')}>`;
+  // Replicas may have lost different attributes, and a join must not mix the letters of two tags.
+  const line = [id, ...attributes.map((attribute) => attribute.id)].map(nameOf).join(' ');
+  return [{ line, runs: [[id.client, id.clock, tag]] }];
 }
 
 /** Also unites the records that a line has already (rule 3). */
