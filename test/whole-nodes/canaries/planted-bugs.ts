@@ -23,6 +23,7 @@ import { WriteBatch } from '../../../src/storage/database/writing/write-batch.ts
 import { ReplacedValues } from '../../../src/storage/store/replaced-values.ts';
 import { readBucketReferences } from '../../../src/tools/backup/points/bucket-references.ts';
 import { PointArchive } from '../../../src/tools/backup/points/point-archive.ts';
+import { OlderStates } from '../../../src/tools/backup/restore/older-states.ts';
 import { RestoreRequestSender } from '../../../src/tools/backup/restore/request-sender.ts';
 import { LevelDbDisk } from '../machines/disks.ts';
 import { type Law, laws } from '../model/broken-promise.ts';
@@ -45,6 +46,8 @@ const plans = {
   device: `28 type-title:1+0 ${edits}`,
   tabs: '28 two-tabs:1+0 two-tabs:2+2500',
   fields: `147 edit-fields:9+0 cut:4+2500 ${repeated('edit-fields', 12, 100)}`,
+  list: '28 clear-list:1+0',
+  writtenAnew: '28 restore-over-new:1+0',
   purges: `28 ${edits} purge:1+2500 purge:2+0 purge:3+0`,
   replications: '28 replicate:1+0 replicate:2+0 replicate:3+0',
   import: '28 import:1+0',
@@ -70,6 +73,11 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
       name: 'tabs-count-as-one',
       plan: plans.tabs,
       plant: replacing(DeviceReplica, 'writeContext', ({ real }, told) => ({ ...real(told), tab: 'any' })),
+    },
+    {
+      name: 'restore-replaces-new-documents',
+      plan: plans.writtenAnew,
+      plant: replacing(OlderStates, 'findWrittenAnew', async () => new Set<string>()),
     },
     {
       name: 'last-write-loses',
@@ -125,6 +133,13 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
       name: 'replica-ignores-field-rules',
       plan: plans.fields,
       plant: replacing(Database, 'fieldRules', ({ real }) => real() && {}),
+    },
+    {
+      name: 'deletion-ends-only-its-side',
+      plan: plans.list,
+      plant: replacing(WriteBatch, 'setFieldVersions', ({ real }, id, revision, text) =>
+        real(id, revision, text?.replace('"isDeletion":true', '"isDeletion":false')),
+      ),
     },
   ],
   'nobody conflicts with their own edits': [

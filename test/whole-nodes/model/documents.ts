@@ -78,7 +78,7 @@ export interface Ledger {
 }
 
 export const clocksDifferMsMax = 1_000;
-const tombstoneHorizonMs = 30 * 86_400_000;
+export const tombstoneHorizonMs = 30 * 86_400_000;
 
 const trustsOneDisk = ({ ack, strategy }: Replication) => strategy === 'multi-leader' || ack === 'async';
 const discards = ({ resolver }: Replication) => resolver === 'last-write-wins';

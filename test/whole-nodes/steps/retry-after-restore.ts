@@ -3,17 +3,17 @@
  * must arrive, and so must the photo unless the editor gives it up. The model excuses what a restore takes, so the step has its own database.
  */
 
-import { type DeviceDatabase, type DeviceStorage, memoryStorage, openDevice } from '../../../src/sdk/device/device.ts';
+import { type DeviceDatabase, memoryStorage } from '../../../src/sdk/device/device.ts';
 import { runRestoreCommand } from '../../../src/tools/cli/restore.ts';
 import { takeBackup } from '../backups.ts';
 import { BrokenPromise } from '../model/broken-promise.ts';
 import { Operator } from '../operator.ts';
+import { deviceVisitsTo, withOwnDatabase } from '../own-database.ts';
 import type { Step } from '../steps.ts';
-import { credentialsOf, textOf } from '../world.ts';
+import { textOf } from '../world.ts';
 
 const law = 'acknowledged writes stay';
 const settings = ['single-leader', 'multi-leader', 'multi-leader&resolver=merge', 'leaderless&resolver=merge'];
-const noNetwork = () => Promise.reject(new TypeError('fetch failed'));
 
 export const step: Step = {
   weight: 1,
@@ -21,29 +21,7 @@ export const step: Step = {
     const operator = Operator.of(world);
     const [name, author, editor] = [`album-${random.hex(4)}`, memoryStorage(), memoryStorage()];
     const givesUp = random.chance(0.3);
-
-    /** Opens a device for some work, and closes it when all nodes have the result. */
-    async function use(
-      storage: DeviceStorage,
-      work?: (album: DeviceDatabase<object>) => Promise<unknown>,
-      isOnline = true,
-    ) {
-      const options = {
-        credentials: credentialsOf('admin'),
-        fetch: isOnline ? world.fetchOf('admin') : noNetwork,
-        storage,
-      };
-      const device = openDevice(world.cluster.balancers(random), options);
-      world.endings.close.push(() => device.close());
-      const album = device.database<object>(name);
-      const complaint = async () =>
-        isOnline && album.sync.state !== 'synced' ? `${name}: ${JSON.stringify(album.sync)}` : undefined;
-      await world.eventually('synced clients agree', complaint);
-      await work?.(album);
-      await world.eventually('synced clients agree', complaint);
-      await device.close();
-      if (isOnline) await operator.untilCalm();
-    }
+    const use = deviceVisitsTo(world, random, name);
 
     const retry = async (album: DeviceDatabase<object>) => {
       for (const refused of album.sync.refused.filter(({ error }) => error === 'missing_stub')) {
@@ -53,7 +31,7 @@ export const step: Step = {
       }
     };
 
-    await operator.change(async () => {
+    await withOwnDatabase(world, name, async () => {
       await world.insist('admin', `PUT /${name}?strategy=${random.pick(settings)}`, undefined, 412);
       await operator.untilCalm();
       await use(author, (album) => album.put({ _id: 'a' }));
@@ -74,6 +52,5 @@ export const step: Step = {
       if (_conflicts || files !== (givesUp ? 'receipt' : 'photo,receipt'))
         throw new BrokenPromise(law, `${name}/a is ${textOf(answer)}`);
     });
-    world.endings.send.push(() => operator.deleteNodeLocalCopies([name]));
   },
 };
