@@ -48,6 +48,31 @@ describe.each(strategies)('in a %s database', (strategy) => {
     await expectEverywhere(shows, [ann, ben], { votes: 15, labels: ['red'] });
   });
 
+  describe.each([{ rules: fields }, { rules: latest }])('with the rule $rules._deleted for deletions,', ({ rules }) => {
+    it.each(['has missed', 'has got'])('a save after a deletion keeps the votes that its device %s', async (got) => {
+      const { name, remote, shows } = await world.board({ strategy, fields: rules }, { votes: 3, labels: [] });
+      const ann = await world.person(name);
+      let line = noNetwork;
+      await ann.tab(
+        (...request) => line(...request),
+        async (cards) => {
+          const seen = (await cards.get('a'))!;
+          if (got === 'has got') line = pullsOnly;
+          await remote.patch('a', { increment: { votes: 1 }, set: { labels: ['red'] } });
+          if (got === 'has got') await expect.poll(() => cards.get('a'), soon).toMatchObject({ votes: 4 });
+          await removeCard(remote);
+          line = pullsOnly;
+          await expect.poll(() => cards.get('a'), soon).toBeUndefined();
+          world.letTimePass();
+          await cards.save(seen, { title: 'oat' });
+          await cards.save(seen, { title: 'oat milk', votes: 4 });
+        },
+      );
+      await syncAll(ann);
+      await expectEverywhere(shows, [ann], { title: 'oat milk', votes: 5, labels: ['red'] });
+    });
+  });
+
   it('a card that is written anew gets nothing from the tombstone of another deleter', async () => {
     const { name, remote, shows } = await world.board({ strategy, fields }, { votes: 0 });
     const ben = await world.person(name);

@@ -17,6 +17,7 @@
 import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
 import { buildRevisionGraph, revisionGraphNodeOf } from '../../../core/document/graph/revision-graph.ts';
 import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
+import { documentRuleScope } from '../../../core/document/merge/field-rules.ts';
 import { isDefaultRevision } from '../../../core/document/merge/yielding-roots.ts';
 import { parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
@@ -166,8 +167,8 @@ type SaveOutcome =
   /** The document is deleted, and the save brings it back. */
   | { readonly kind: 'follows_deletion'; readonly parents: readonly RevisionId[] }
   /**
-   * The changes clash with the present version, or the document has left the replica. They fit into a version that the tab
-   * remembers: the person's last save, or the version on the screen.
+   * The changes clash with the present version, or the document has left the replica, or somebody else has deleted it with its
+   * counts. They fit into a version that the tab remembers: the person's last save, or the version on the screen.
    */
   | { readonly kind: 'follows_remembered'; readonly edit: DeviceEdit; readonly remembered: SyncedRevision }
   /** The changes fit nowhere, and make a conflict with the present version. A new document begins in this way, too. */
@@ -204,7 +205,7 @@ function outcomeOfSave(entry: DeviceDocumentEntry, saving: DraftSave, context: D
   }
   if (rev && !asksForWrite(entry, saving)) return { kind: 'unchanged', rev };
   const deletion = deletionOf(entry);
-  if (deletion) return { kind: 'follows_deletion', parents: deletion };
+  if (deletion) return saveBesideDeletion(entry, saving, context) ?? { kind: 'follows_deletion', parents: deletion };
   const remembered = last ?? shownIfGone(entry, saving);
   const branch = remembered && editOf(entry, remembered, saving, context);
   return branch ? { kind: 'follows_remembered', edit: branch, remembered } : { kind: 'follows_seen', present };
@@ -213,9 +214,31 @@ function outcomeOfSave(entry: DeviceDocumentEntry, saving: DraftSave, context: D
 /** A call of `save` without changes still undoes a deletion, if it names no field or the deletion is the person's own. */
 function asksForWrite(entry: DeviceDocumentEntry, { isClash, named, seen, wanted }: DraftSave): boolean {
   if (seen !== wanted || isClash) return true;
-  const deletion = deletionOf(entry);
-  if (!deletion || !named) return false;
-  return named.length === 0 || findRevisionInDeviceEntry(entry, deletion[0])?.isOwn === true;
+  if (!deletionOf(entry) || !named) return false;
+  return named.length === 0 || isOwnDeletion(entry);
+}
+
+function isOwnDeletion(entry: DeviceDocumentEntry): boolean {
+  return findRevisionInDeviceEntry(entry, deletionOf(entry)?.[0])?.isOwn === true;
+}
+
+/**
+ * The device may have missed the last votes before somebody else's deletion. A node gives them to an edit that stands beside the
+ * tombstone, as an offline one does, but not to one that follows it (deleted-counts.ts).
+ */
+function saveBesideDeletion(
+  entry: DeviceDocumentEntry,
+  saving: DraftSave,
+  context: DeviceWriteContext,
+): SaveOutcome | undefined {
+  const { rev, shown } = saving;
+  if (!rev || !documentRuleScope(context.rules).hasTallies || isOwnDeletion(entry)) return undefined;
+  const read = lastSaveIn(entry, saving) ?? (shown?.rev === rev && entry.history.includes(rev) ? shown : undefined);
+  const remembered = versionBeforeDeletion(entry, saving, context) ?? read;
+  const content = remembered && writtenOver(entry, remembered, saving, context);
+  // An edit without changes would not keep the document.
+  if (!content || content.body === remembered.body) return undefined;
+  return { kind: 'follows_remembered', edit: { ...content, parents: [remembered.rev] }, remembered };
 }
 
 function shownIfGone({ history }: DeviceDocumentEntry, { rev, shown }: DraftSave): SyncedRevision | undefined {
@@ -245,14 +268,22 @@ function revivedContent(
   context: DeviceWriteContext,
 ): Omit<DeviceEdit, 'parents'> {
   const { rev, shown, step, wanted } = saving;
-  const draft = step?.[0];
   const last = versionBeforeDeletion(entry, saving, context);
-  if (last) {
-    const stored = upgraded(entry.id, last, context).body;
-    const body = mergedInto(stored, { seen: seenWithOverwrittenValues(stored, saving, context), wanted }, context);
-    if (body !== undefined) return { body, attachments: last.attachments, draft };
-  }
-  return { body: unrounded(wanted, shown?.body), attachments: rev && entry.beforeDeletion?.attachments, draft };
+  const attachments = rev && entry.beforeDeletion?.attachments;
+  const content = last && writtenOver(entry, last, saving, context);
+  return content ?? { body: unrounded(wanted, shown?.body), attachments, draft: step?.[0] };
+}
+
+function writtenOver(
+  { id }: DeviceDocumentEntry,
+  version: SyncedRevision,
+  saving: DraftSave,
+  context: DeviceWriteContext,
+): Omit<DeviceEdit, 'parents'> | undefined {
+  const stored = upgraded(id, version, context).body;
+  const seen = seenWithOverwrittenValues(stored, saving, context);
+  const body = mergedInto(stored, { seen, wanted: saving.wanted }, context);
+  return body === undefined ? undefined : { body, attachments: version.attachments, draft: saving.step?.[0] };
 }
 
 function versionBeforeDeletion(
