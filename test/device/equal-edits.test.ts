@@ -235,6 +235,29 @@ it('deletes equal and other sides with a row that shows its conflict', async () 
   expect(await values()).toEqual([]);
 });
 
+it.each([{}, { resolver: 'merge' }] as const)(
+  'leaves a losing side that has arrived after the removed row was read: %j',
+  async (settings) => {
+    const { world, values, atNode } = await openNotes(settings);
+    await atNode.put({ _id: 'job', n: 0 });
+    const [ann, ben] = [world.phone('notes'), world.phone('notes')];
+    await Promise.all([ann.notes.synced(), ben.notes.synced()]);
+    const firstRow = async () => (await ann.notes.find({ conflicts: true }).page()).documents[0]!;
+    let row = await firstRow();
+    await ben.offline(async () => {
+      await ben.notes.update('job', patch({ n: 9 }));
+      for (const n of [1, 2, 3]) await ann.notes.update('job', patch({ n }));
+      await ann.notes.sent();
+      row = await firstRow();
+    });
+    await ben.notes.synced();
+    await expect.poll(firstRow).toMatchObject({ _rev: row._rev, _conflicts: [expect.any(String)] });
+    await ann.notes.remove(row);
+    await ann.notes.sent();
+    expect(await values()).toEqual([9]);
+  },
+);
+
 it.each(['Ann', 'plain HTTP'])('does not bring equal sides back that were deleted by %s', async (deleter) => {
   const { world, values, atNode } = await openNotes();
   await atNode.put({ _id: 'job', n: 0 });

@@ -70,7 +70,7 @@ export function createDeviceDocumentCalls<Body extends object>(
   async function put(
     document: New<object>,
     options?: WriteOptions,
-    manner?: Pick<IncomingDocumentWrite, 'ifChanged' | 'sides'>,
+    manner?: Pick<IncomingDocumentWrite, 'ifChanged' | 'shownSides' | 'sides'>,
     store?: DeviceWriteRunner,
   ): Promise<Written> {
     checkDeviceDocumentId(document._id!);
@@ -111,6 +111,7 @@ export function createDeviceDocumentCalls<Body extends object>(
       const named = idAndRevisionOf(document);
       return put({ ...named, _deleted: true }, options, {
         sides: database.sideReads.sidesRemovedBy(named._id, document),
+        shownSides: database.shownSides.get(document),
       });
     },
 

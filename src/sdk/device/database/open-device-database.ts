@@ -61,6 +61,8 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   /** The version of each document that the program has got, for `save`. */
   readonly reads = new WeakMap<object, SyncedRevision>();
   readonly sideReads = new SideReads();
+  /** The sides of each document that the program has read with `conflicts: true`, for `remove`. */
+  readonly shownSides = new WeakMap<object, readonly SyncedRevision[]>();
   readonly sharing: DeviceComponents['sharing'];
   /** As the program gave it. */
   readonly givenName: string;

@@ -28,5 +28,6 @@ export function readDeviceDocument<Body>(
   const plain = database.parseDocument(id, version);
   const document = _conflicts.length > 0 ? { ...plain, _conflicts } : plain;
   database.reads.set(document, version);
+  if (conflicts) database.shownSides.set(document, deviceEntryLiveLeaves(entry));
   return isSide ? document : database.sideReads.noteWhole(document);
 }

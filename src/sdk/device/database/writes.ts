@@ -1,7 +1,8 @@
 /** Parses and stores the documents of an app's `put`, `bulk` and similar calls in the browser's offline replica. */
 
 import type { AttachmentStub } from '../../../core/document/document.ts';
-import { removedSyncedDocument } from '../../../core/sync/synced-document.ts';
+import { hasSameAttachments } from '../../../core/document/same-content.ts';
+import { removedSyncedDocument, type SyncedRevision } from '../../../core/sync/synced-document.ts';
 import type { RequestError } from '../../client/client-errors.ts';
 import type { RemovedSides } from '../../client/documents/removal.ts';
 import { generateAscendingId } from '../../client/ids/random-ids.ts';
@@ -37,6 +38,8 @@ export interface IncomingDocumentWrite {
   readonly seenSidesOf?: typeof parentRevisionsForEdit;
   /** Of a call of `remove`. */
   readonly sides?: RemovedSides;
+  /** Of a removal by a program that shows conflicts. A side with another content has arrived since, and stays. */
+  readonly shownSides?: readonly SyncedRevision[] | undefined;
   /** A write that changes nothing makes no revision. */
   readonly ifChanged?: boolean;
 }
@@ -87,7 +90,9 @@ export async function writeDeviceDocuments(
       // The counters of two first revisions add up. Those of two revisions that follow a deletion conflict.
       if (document.isCopy && context.rules && !before.history)
         before = applyDeviceEdit(before, { parents: [], body: '{}', deleted: true }, context).entry;
-      const plan = planWrite(before, document, stubs);
+      // Under this rule, the app wants a deletion to end the earlier edits that it has not seen.
+      const meant = context.rules?._deleted === 'latest' ? { ...document, shownSides: undefined } : document;
+      const plan = planWrite(before, meant, stubs);
       switch (plan.kind) {
         case 'already_deleted':
         case 'unchanged':
@@ -154,11 +159,15 @@ function planWrite(
 /** Undefined when the write may not follow `base`. Only a removal that names the winner takes the other sides along. */
 function parentsOfWrite(
   entry: DeviceDocumentEntry,
-  { seenSidesOf, sides = 'one' }: IncomingDocumentWrite,
+  { seenSidesOf, shownSides, sides = 'one' }: IncomingDocumentWrite,
   base: string | undefined,
 ): DeviceEdit['parents'] | undefined {
-  const live = deviceEntryLiveLeaves(entry).map(({ rev }) => rev);
-  if (sides !== 'one' && base === live[0]) return live;
+  const live = deviceEntryLiveLeaves(entry);
+  const wasShown = ({ attachments, body, rev }: SyncedRevision) =>
+    !shownSides ||
+    rev === base ||
+    shownSides.some((shown) => shown.body === body && hasSameAttachments(shown.attachments, attachments));
+  if (sides !== 'one' && base === live[0]?.rev) return live.filter(wasShown).map(({ rev }) => rev);
   if (sides === 'all' && live.length > 0) return undefined;
   return (seenSidesOf ?? parentRevisionsForEdit)(entry, base);
 }
