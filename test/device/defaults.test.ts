@@ -15,6 +15,7 @@ import {
   soon,
   strategies,
 } from './ruled-world.ts';
+import { typeInto } from './text-stories.ts';
 import { DeviceWorld, password } from './world.ts';
 
 const world = new RuledWorld();
@@ -186,6 +187,73 @@ describe.each(databases)('under %j', (settings) => {
     await ben.tab(noNetwork, async (cards) => cards.remove(await cards.put(defaults)));
     await ben.sync();
     await shows({ title: 'CHF', col: 'light', votes: 4 });
+  });
+});
+
+describe.each<Settings>([{}, { strategy: 'multi-leader' }, { resolver: 'merge' }])('a text under %j', (settings) => {
+  type Work = (cards: Cards) => Promise<unknown>;
+  const welcome = { _id: 'a', col: 'light', text: 'Welcome home' };
+  const type: Work = (cards) => typeInto(cards, ({ shared }) => shared.insert(shared.length, ' all'));
+  const darken: Work = (cards) => editCard(cards, () => ({ col: 'dark' }));
+  const rewrite: Work = (cards) => editCard(cards, () => ({ text: 'Our list' }));
+
+  /** The sides after Anna's work has met that of Ben's new phone. */
+  async function meet(ofAnna: Work, ofBen: Work, defaultOfBen: typeof welcome & Card = welcome) {
+    const { name, remote } = await world.emptyBoard(settings);
+    const [anna, ben] = [await world.person(name), await world.person(name, { isNew: true })];
+    await anna.tab(undefined, (cards) => cards.seed([welcome]).then(() => cards.sent()));
+    await anna.tab(noNetwork, ofAnna);
+    await ben.tab(noNetwork, (cards) => cards.seed([defaultOfBen]).then(() => ofBen(cards)));
+    for (const person of [anna, ben]) expect(await person.sync()).toEqual([]);
+    await world.node.databases.get(name).conflictsSettled();
+    return (await sidesOf(remote)).map((side) => `${side?.col}: ${side?.text}`).sort();
+  }
+
+  it('of a default merges with another field, whichever device types', async () => {
+    expect(await meet(darken, type)).toEqual(['dark: Welcome home all']);
+    expect(await meet(type, darken)).toEqual(['dark: Welcome home all']);
+  });
+
+  it('gets no words back that a person has replaced', async () => {
+    expect(await meet(rewrite, type)).toEqual(['light: Our list', 'light: Welcome home all']);
+  });
+
+  it('gets no words of other defaults', async () => {
+    const other = { ...welcome, updatedAt: 1 };
+    expect(await meet(rewrite, type, other)).toEqual(['light: Our list', 'light: Welcome home all']);
+    expect(await meet(type, darken, other)).toEqual(['dark: Welcome home', 'light: Welcome home all']);
+  });
+});
+
+describe.each(strategies)('a set under %s', (strategy) => {
+  const sample = { _id: 'a', labels: ['sample'] };
+
+  it.each([
+    ['the same defaults', (cards: Cards) => cards.seed([sample]), [['anna']]],
+    ['other defaults', (cards: Cards) => cards.seed([{ ...sample, updatedAt: 1 }]), [['anna'], ['sample']]],
+    ['a document of a person', (cards: Cards) => cards.put(sample), [['anna'], ['sample']]],
+  ])('gets no item of a default back after %s', async (_, begin, labels) => {
+    const { name, remote } = await world.emptyBoard({ strategy, fields: { labels: 'set' } });
+    const [anna, ben] = [await world.person(name), await world.person(name, { isNew: true })];
+    await anna.tab(undefined, (cards) => begin(cards).then(() => cards.sent()));
+    await anna.edit(() => ({ labels: ['anna'] }));
+    await ben.tab(noNetwork, (cards) => cards.seed([sample]));
+    await ben.edit(() => ({ col: 'dark' }));
+    for (const person of [anna, ben]) expect(await person.sync()).toEqual([]);
+    await world.node.databases.get(name).conflictsSettled();
+    expect(await sidesOf(remote)).toMatchObject(labels.map((each) => ({ col: 'dark', labels: each })));
+  });
+
+  it.each([false, true])('joins the changes of one default; with a validation function: %s', async (isValidated) => {
+    const { name, shows } = await world.emptyBoard({ strategy, fields: { labels: 'set' } });
+    if (isValidated) await world.post(`/${name}`, { _id: '_design/rules', validate_doc_update: 'function () {}' });
+    const people = [await world.person(name), await world.person(name, { isNew: true })];
+    for (const [at, person] of people.entries()) {
+      await person.tab(noNetwork, (cards) => cards.seed([sample]));
+      await person.edit(() => ({ labels: at === 0 ? [] : ['sample', 'ben'] }));
+    }
+    for (const person of people) expect(await person.sync()).toEqual([]);
+    await shows({ labels: ['ben'] });
   });
 });
 

@@ -61,7 +61,7 @@ function mapTalliedFields<Of extends FieldVersionVector>(
 
 /**
  * Gives each counter and set of a revision a tally: the recorded one, or one that begins with this revision. A first revision
- * is an edit like any other, so two people who create one document both count. A default's number is no such edit.
+ * is an edit like any other, so two people who create one document both count. A default's numbers and items are no such edit.
  */
 export function withStartingTallies(
   own: VersionedDocument,
@@ -72,7 +72,7 @@ export function withStartingTallies(
   return mapTalliedFields(own, recorded ? [{ ...own, vector: recorded }] : [], scope, ({ value, vector }, [stored]) => {
     const tally = stored?.vector.tally;
     if (isTallyOfValue(tally, value)) return { ...vector, tally };
-    const isGiven = hasDefaultValues(revision) && !Array.isArray(value) && value !== 0;
+    const isGiven = hasDefaultValues(revision) && (Array.isArray(value) ? value.length > 0 : value !== 0);
     if (generationOf(revision) > 1 || isGiven) return { ...vector, tally: startTally(value, writeId) };
     return { ...vector, tally: tallyAfterEdit(emptyTalliedValue(value), value, { writeId }) };
   });

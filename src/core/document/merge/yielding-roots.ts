@@ -36,7 +36,7 @@ export function isDefaultRevision(revision: RevisionId): boolean {
   return yieldingKindOf(revision) === 'default';
 }
 
-/** The numbers of such a revision are no differences, so a counter must not add them to those of another first revision. */
+/** Nobody has added the numbers, items and words of such a revision, so a merge must not add them to those of another first revision. */
 export function hasDefaultValues(revision: RevisionId): boolean {
   return isDefaultRevision(revision) || yieldingKindOf(revision) === 'edited_default';
 }

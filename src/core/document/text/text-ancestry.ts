@@ -15,6 +15,7 @@ import { generationOf, type RevisionId } from '../graph/revision.ts';
 import { findRevisionGraphNode, hasKnownAncestry, type RevisionGraph } from '../graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../graph/tree-projection.ts';
 import type { JsonObject } from '../json/json-values.ts';
+import { hasDefaultValues } from '../merge/yielding-roots.ts';
 import { mayHaveUnrecordedInferredTextEdit } from './legacy-inferred-edits.ts';
 import { decodeStoredYjsState, textFieldOfDocumentBody, yjsDocHasAllEditsOf } from './shared-text.ts';
 import type { TextMergeAncestry } from './text-merge.ts';
@@ -74,7 +75,7 @@ export function findTextMergeAncestry(
   const branches = sides.map((side) => ({ side, ancestors: ancestorsWithSources(graph, side, bodyOf(side)) }));
   const fork = findFork(history, branches);
   const { bodies, nearest } = fork;
-  const text = mayShareMore(graph, fork) ? undefined : textAtFork(history, fork, depth);
+  const text = mayShareMore(graph, fork) || mayShareDefaults(fork) ? undefined : textAtFork(history, fork, depth);
   if (text === undefined) return { bodies };
   const continues = createContinuesPredicate(nearest, bodies);
   const sharesState = bodies.some(decodeStoredYjsState);
@@ -105,6 +106,11 @@ function findFork({ bodyOf, graph }: TextHistory, branches: readonly Branch[]): 
 /** Whether some of the sides share a revision after the fork, or a history breaks off before it gets there. */
 function mayShareMore(graph: RevisionGraph, { descendantCounts }: Fork): boolean {
   return [...descendantCounts].some(([revision, count]) => count > 1 || !hasKnownAncestry(graph, revision));
+}
+
+/** Sides without a common ancestor may both have begun with a default's words. A merge from an empty text would add those again. */
+function mayShareDefaults({ descendantCounts, nearest }: Fork): boolean {
+  return nearest.length === 0 && [...descendantCounts.keys()].some(hasDefaultValues);
 }
 
 /** The merged text of the nearest common ancestors. Undefined when one is not stored, or when their merge is not certain. */

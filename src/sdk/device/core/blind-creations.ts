@@ -14,9 +14,10 @@
  */
 
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
-import { findRevisionGraphNode, type RevisionGraph } from '../../../core/document/graph/revision-graph.ts';
+import { findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
 import { isDefaultRevision } from '../../../core/document/merge/yielding-roots.ts';
-import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
+import { parseRevisionHistory, type SyncedDocument } from '../../../core/sync/synced-document.ts';
+import { mergesAsSharedText } from './document-context.ts';
 import {
   blindCut,
   clearDeviceEntryRevisions,
@@ -32,14 +33,15 @@ import {
 import { applyDeviceEdit, type DeviceEdit } from './edits.ts';
 import { mergeDeviceDocumentEntries } from './pulled-documents.ts';
 
-/** The entry with the revisions that may be joined with the `existing` ones. */
+/** The entry with the revisions that may be joined with those that were `found` under its id. */
 export function placeBlindCreation(
   entry: DeviceDocumentEntry,
-  existing: RevisionGraph,
+  found: SyncedDocument,
   context: DeviceWriteContext,
 ): DeviceDocumentEntry {
+  const existing = parseRevisionHistory(found.history);
   const [winner] = existing.leaves;
-  if (!winner || !isCreatedHere(entry) || sharesHistory(entry, existing, context)) return { ...entry, cut: undefined };
+  if (!winner || !isCreatedHere(entry) || sharesHistory(entry, found, context)) return { ...entry, cut: undefined };
   const redo = (before: DeviceDocumentEntry, version: DeviceDocumentVersion, place: Omit<DeviceEdit, 'body'>) => {
     const { attachments, body, formerRev = version.rev, ms = context.ms } = version;
     return applyDeviceEdit(before, { attachments, body, formerRev, ...place }, { ...context, ms }).entry;
@@ -63,7 +65,7 @@ export function takeOverBlindCreation(
 ): DeviceDocumentEntry {
   if (!entry.history || entry.cut === blindCut) return { ...mergeDeviceDocumentEntries(entry, other), cut: blindCut };
   if (deviceEntryLiveLeaves(other).some(({ rev }) => presentRevisionOf(entry, rev) !== rev)) return entry;
-  return mergeDeviceDocumentEntries(entry, placeBlindCreation(other, parseRevisionHistory(entry.history), context));
+  return mergeDeviceDocumentEntries(entry, placeBlindCreation(other, entry, context));
 }
 
 /**
@@ -79,8 +81,11 @@ export function asUnaskedCreation(entry: DeviceDocumentEntry): DeviceDocumentEnt
  * A full device pushes without asking, so the node may have its edits. The edits of a default that the node knows are ordinary
  * ones too, unless they would meet other edits without a merge by field: their untouched defaults could then win.
  */
-function sharesHistory(entry: DeviceDocumentEntry, existing: RevisionGraph, context: DeviceWriteContext): boolean {
-  const mayShareDefault = recordsFieldVersions(context) || isDefaultRevision(existing.leaves[0]!.revision);
+function sharesHistory(entry: DeviceDocumentEntry, found: SyncedDocument, context: DeviceWriteContext): boolean {
+  const existing = parseRevisionHistory(found.history);
+  const sides = [entry, found].flatMap(deviceEntryLiveLeaves);
+  const mergesByField = recordsFieldVersions(context) || mergesAsSharedText(context, sides);
+  const mayShareDefault = mergesByField || isDefaultRevision(existing.leaves[0]!.revision);
   const isShared = (revision: RevisionId) =>
     (mayShareDefault || !isDefaultRevision(revision)) && findRevisionGraphNode(existing, revision);
   return parseRevisionHistory(entry.history).nodes.some(({ revision }) => isShared(revision));

@@ -15,11 +15,17 @@ export function contextOfDocument(
   entry: DeviceDocumentEntry,
   written = '',
 ): DeviceWriteContext {
-  const { isTimed, lacksTextRule, requestTextRule } = context;
+  const { lacksTextRule, requestTextRule } = context;
   if (typeof context.rule === 'object' || lacksTextRule) return context;
-  const revisions = [...deviceEntryLiveLeaves(entry), { body: written }];
-  if (resolverOfDocument(isTimed ? 'last-write-wins' : context.rule, revisions) !== 'text') return context;
+  if (!mergesAsSharedText(context, [...deviceEntryLiveLeaves(entry), { body: written }])) return context;
   const functions = requestTextRule?.();
   const rule = functions && { ...functions, isOfDocument: true };
   return { ...context, rule, lacksTextRule: !rule };
+}
+
+export function mergesAsSharedText(
+  { isTimed }: DeviceWriteContext,
+  revisions: readonly { readonly body: string }[],
+): boolean {
+  return resolverOfDocument(isTimed ? 'last-write-wins' : undefined, revisions) === 'text';
 }

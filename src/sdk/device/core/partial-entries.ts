@@ -44,8 +44,9 @@ export function completePartialEntry(
   answer: SyncedDocument & SyncedDocumentRemovalInfo,
   context: DeviceWriteContext,
 ): DeviceDocumentEntry {
-  const graph = parseRevisionHistory(answer.history || answer.known || '');
-  if (entry.cut === blindCut) return placeBlindCreation(entry, graph, context);
+  const history = answer.history || answer.known || '';
+  if (entry.cut === blindCut) return placeBlindCreation(entry, { ...answer, history }, context);
+  const graph = parseRevisionHistory(history);
   const [winner] = graph.leaves;
   // A tab of an earlier release sends a partial entry, and leaves its `cut`.
   const isCreation = entry.cut === unknownPastCut && isCreatedHere(entry);
