@@ -63,6 +63,7 @@ export class DeviceQuerySearch<Body> {
   /** At least the limit. The caller cuts the result as `slice` does, which also gives a meaning to odd limits. */
   readonly #count: number;
   readonly #readsOnlyIds: boolean;
+  readonly #hasSelector: boolean;
   #table: DeviceQueryTable | undefined;
   #rows: Rows = [];
   /** The result by id. Only a live query needs it. */
@@ -73,6 +74,7 @@ export class DeviceQuerySearch<Body> {
     this.#database = database;
     this.#query = compileDeviceQuery(query, ofView);
     this.#readsOnlyIds = this.#query.names.every((name) => name === '_id');
+    this.#hasSelector = Object.keys(query.selector ?? {}).length > 0;
     this.#count = query.limit! >= 0 ? Math.max(1, Math.ceil(query.limit!)) : Number.POSITIVE_INFINITY;
   }
 
@@ -108,7 +110,8 @@ export class DeviceQuerySearch<Body> {
     const readAll = async (rows: Rows) =>
       (await runInPageTimeSlices(this.#collect(table, rows, [{ from: 0, to: rows.length, direction: 0 }])))!;
     if (plan.kind === 'ids') return readAll(plan.ids.flatMap((id) => table.row(id) ?? []));
-    const unbuilt: DeviceQueryIndex[] = [];
+    // A query for all documents has to sort them anyway, so it waits for its index.
+    const unbuilt: DeviceQueryIndex[] | undefined = this.#hasSelector || this.#count < size ? [] : undefined;
     let located = await this.#locate(table, plan.narrow, unbuilt);
     const unordered = located ? lengthOf(located[1].filter(({ direction }) => direction === 0)) : 0;
     // In the order of the query, about one of `size / unordered` rows matches.
@@ -116,21 +119,24 @@ export class DeviceQuerySearch<Body> {
       located = (await this.#locate(table, plan.ordered, unbuilt)) ?? located;
     const found = located && (await runInPageTimeSlices(this.#collect(table, ...located, size / scanSpeedup)));
     const rows = found ?? (await readAll(await table.index([], []).rows()));
-    for (const index of unbuilt) table.buildInBackground(index);
+    for (const index of unbuilt ?? []) table.buildInBackground(index);
     return rows;
   }
 
-  /** Undefined if the table has no capacity for the index, or has not built it. Such an index is added to `unbuilt`. */
+  /** Undefined if the table has no capacity for the index, or has not built it. Such an index is added to `unbuilt`, or is built if that is missing. */
   async #locate(
     table: DeviceQueryTable,
     read: DeviceIndexRead,
-    unbuilt: DeviceQueryIndex[],
+    unbuilt: DeviceQueryIndex[] | undefined,
   ): Promise<readonly [Rows, readonly Span[]] | undefined> {
     const { equal, isReversed, others, rangesOf } = read;
     const { isOnEarlierPage } = this.#query;
     const index = table.indexForQuery(equal, others);
-    if (index && !index.isBuilt) unbuilt.push(index);
-    if (!index?.isBuilt) return undefined;
+    if (!index) return undefined;
+    if (unbuilt && !index.isBuilt) {
+      unbuilt.push(index);
+      return undefined;
+    }
     const rows = await index.rows();
     const spanOf = ({ high, isOrdered, low }: DeviceIndexRange): Span => {
       const from = partitionPoint(rows, ({ fields }) => compareWithDeviceSortKey(index.fields, fields, low) < 0);
