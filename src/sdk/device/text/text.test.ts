@@ -46,6 +46,14 @@ it('writes nothing while a person reads, and shows line ends as editors count th
   expect([ann.draft.value?.text, ann.isGuessed]).toEqual(['one\ntwo!', false]);
 });
 
+it('takes the edits of a person without a name', () => {
+  const { draft } = open('Ann');
+  new SharedText(draft, {}).shared.insert(0, 'tea');
+  const text = new SharedText(draft);
+  text.shared.insert(3, '!');
+  expect([draft.value?.text, text.versions().length]).toEqual(['tea!', 2]);
+});
+
 it('follows a writer of plain text without doubling a word', () => {
   const ann = open('Ann', { text: 'milk' });
   for (const text of ['milk, eggs', 'milk, eggs, ham', 'ham']) {

@@ -96,7 +96,7 @@ export interface TextDraft {
 }
 
 export interface TextOptions {
-  /** The name under which the history shows this person's edits. */
+  /** The name under which the history shows this person's edits. Without it, they have an empty name. */
   readonly author: () => string;
   /** Called at the person's first edit, and about once a minute while they go on. */
   readonly onVersion?: () => void;
@@ -130,7 +130,10 @@ export class SharedText {
   #isRewound = false;
   readonly #onOutdated: TextOptions['onOutdated'];
 
-  constructor(draft: TextDraft, { author, history = true, onOutdated, onVersion }: TextOptions) {
+  constructor(
+    draft: TextDraft,
+    { author = () => '', history = true, onOutdated, onVersion }: Partial<TextOptions> = {},
+  ) {
     this.#draft = draft;
     this.#onOutdated = onOutdated;
     const authorship = new TextAuthorshipRecorder(this.doc, author);
