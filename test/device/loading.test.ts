@@ -5,6 +5,7 @@ import { createCollection } from '@tanstack/db';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
 import { type DeviceOptions, memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
+import { heldDraftOf } from '../../src/sdk/react/held-draft.ts';
 import { tercetCollectionOptions } from '../../src/sdk/tanstack/tanstack.ts';
 import { collect } from '../client/scene.ts';
 import { LoneNode } from './lone-node.ts';
@@ -164,17 +165,48 @@ it('waits for a node that hangs only once, and then goes on as offline', async (
   await expect(notes.patch('c', { set: { n: 1 } })).rejects.toMatchObject({ status: 404 });
 });
 
-it('ends a wait at its signal and when the database closes, and saves a draft meanwhile', async () => {
+it('ends a wait at its signal, and saves a draft meanwhile', async () => {
   holdTimers();
   const notes = deviceWith({ fetch: never }).database<Note>('notes');
   const stop = new AbortController();
-  const [stopped, waiting] = [notes.get('a', { signal: stop.signal }), notes.get('a')];
+  const stopped = notes.get('a', { signal: stop.signal });
   const draft = notes.draft('typed');
   draft.change({ text: 'kept' });
   await draft.flush();
   expect(await notes.get('typed')).toMatchObject({ text: 'kept' });
   stop.abort(new Error('stopped'));
   await expect(stopped).rejects.toThrow('stopped');
-  await notes.close();
-  expect(await waiting).toBeUndefined();
+});
+
+it.for(['device', 'database'])('rejects the calls that wait when the %s closes, and keeps a put', async (closed) => {
+  const storage = memoryStorage();
+  const device = deviceWith({ fetch: never, storage });
+  const notes = device.database<Note>('notes');
+  const collection = createCollection(tercetCollectionOptions(notes));
+  collection.startSyncImmediate();
+  onTestFinished(() => collection.cleanup());
+  const waiting = Promise.allSettled([
+    notes.get('a'),
+    notes.update('a', (now) => now ?? { text: 'default' }),
+    notes.patch('a', { set: { n: 1 } }),
+    notes.attachment('a', 'a.txt'),
+    notes.draft('a').ready,
+    notes.ready(),
+  ]);
+  notes.draft('never awaited');
+  const ofHook = heldDraftOf(notes, 'a');
+  await setImmediate();
+  void notes.put({ _id: 'own' });
+  await (closed === 'device' ? device : notes).close();
+  expect(await waiting).toMatchObject(Array(6).fill({ reason: { error: 'closed', writeOutcome: 'did_not_happen' } }));
+  await expect.poll(() => ofHook.state).toMatchObject({ isLoading: false, error: { error: 'closed' } });
+  const reopened = deviceWith({ fetch: never, storage }).database('notes');
+  expect(await reopened.unsentEdits()).toMatchObject([{ _id: 'own' }]);
+});
+
+it('goes on as offline with a call that is made on a closed device', async () => {
+  const device = deviceWith({ fetch: never });
+  const notes = device.database<Note>('notes');
+  await device.close();
+  expect(await notes.update('a', () => ({ n: 1 }))).toMatchObject({ n: 1 });
 });

@@ -46,6 +46,7 @@ class HeldDraft<Body extends object> {
   #forget: (() => void) | undefined;
   #early: Partial<Body> | undefined;
   #isReady = false;
+  #readyError: Error | undefined;
   #failure: Error | undefined;
   #refusal: Error | undefined;
 
@@ -66,7 +67,7 @@ class HeldDraft<Body extends object> {
       value: this.draft?.value ?? early,
       isLoading: !this.#failure && (!this.draft || (!this.draft.value && !this.#isReady)),
       isSaved: !early && (this.draft?.isSaved ?? true),
-      error: this.#failure ?? this.draft?.error ?? this.#presentRefusal(),
+      error: this.#failure ?? this.draft?.error ?? this.#readyError ?? this.#presentRefusal(),
     };
   }
 
@@ -112,10 +113,14 @@ class HeldDraft<Body extends object> {
     });
     draft.subscribe(() => this.#notify());
     this.draft = draft;
-    void draft.ready.then(() => {
-      this.#isReady = true;
-      this.#notify();
-    });
+    void draft.ready
+      .catch((error) => {
+        this.#readyError = error;
+      })
+      .then(() => {
+        this.#isReady = true;
+        this.#notify();
+      });
     if (!this.#early) return;
     checkPerson();
     const early = this.#early;

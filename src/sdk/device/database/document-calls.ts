@@ -84,7 +84,6 @@ export function createDeviceDocumentCalls<Body extends object>(
     return isUpgraded ? shown : parseStoredJson(version.body);
   }
 
-  /** A database that is closed during the wait answers with what it has. */
   async function arrivedEntryOf(id: string, call: Call): Promise<DeviceDocumentEntry> {
     await waitForDocument(database, view, id, call);
     return database.link.replica.pages.entry(id);

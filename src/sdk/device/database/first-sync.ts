@@ -1,11 +1,12 @@
 /**
- * Lets a device's calls wait while a first sync can still bring documents, which is while `sync.isLoading`. A wait never fails by
- * itself: afterwards the call goes on as it would offline.
+ * Lets a device's calls wait while a first sync can still bring documents, which is while `sync.isLoading`. Afterwards the call
+ * goes on as it would offline. Only closing the database fails a wait, because the caller would take "not loaded" for "not there".
  *
  * A wait also ends when the sync has stalled. That is a state of the database and no timeout of the call, so a node that hangs
  * delays many calls in a row only once.
  */
 
+import { invalidCallError } from '../../client/client-errors.ts';
 import { abortableSleep } from '../../client/requests/waiting.ts';
 import type { Call } from '../../client/types/client-types.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
@@ -15,7 +16,7 @@ import type { OpenedDeviceDatabase } from './open-device-database.ts';
 
 export const deviceDeadlineMsDefault = 30_000;
 
-/** @param hasArrived ends the wait early. It is asked after each change. @throws the signal's reason */
+/** @param hasArrived ends the wait early. It is asked after each change. @throws the signal's reason, or RequestError 400 `closed` */
 export async function waitForFirstSync<Body>(
   database: OpenedDeviceDatabase<Body>,
   view: DeviceDatabaseView,
@@ -28,7 +29,9 @@ export async function waitForFirstSync<Body>(
   const listen = (wake: () => void) => {
     stop = database.subscribe(() => isOver() && wake());
   };
-  if (!isOver()) await abortableSleep(deadlineMs, signal, listen).finally(() => stop());
+  if (isOver()) return;
+  await abortableSleep(deadlineMs, signal, listen).finally(() => stop());
+  if (database.isClosed) throw invalidCallError('The database was closed during its first sync.', 'closed');
 }
 
 /** Waits until the device has the document or its deletion, or a node has answered that there is none. */
