@@ -7,6 +7,7 @@
  * 2. A revision that was made here stays in `unsent` until a node has it, it is in `refused`, another revision with its changes
  *    replaces it, or the program discards it.
  * 3. The versions from which unsent revisions come are kept: they are the base of a merge, and readers see them after a refusal.
+ * 4. The last edit before an unsent deletion keeps its version. No node gets that edit, so a refusal of the deletion has to list it.
  */
 
 import type { AttachmentStub } from '../../../core/document/document.ts';
@@ -81,6 +82,8 @@ export interface RefusedDocumentVersion extends DeviceDocumentVersion {
   readonly missingAttachments?: readonly string[] | undefined;
   /** Those of the revision, if the device has since replaced some that nobody has. */
   readonly formerAttachments?: SyncedRevision['attachments'];
+  /** Only of a deletion; see invariant 4. */
+  readonly deletedEdit?: RefusedDocumentVersion | undefined;
 }
 
 /** This device's latest writes of one field in a row. The values are hashes. */
@@ -258,6 +261,21 @@ export function unsentRevisionsToPush(
   return nodes.filter(({ revision }) => own.has(revision) && needed.has(revision)).reverse();
 }
 
+/** The unsent edit that this leaf deletes, unless the device has created the document, which then is gone as the person wants. */
+export function editDeletedBy(entry: DeviceDocumentEntry, leaf: RevisionGraphNode): DeviceDocumentVersion | undefined {
+  const { unsent = [] } = entry;
+  const [parent, ...others] = leaf.parents;
+  // A node gets all parents of a revision that has several.
+  if (!leaf.deleted || !parent || others.length > 0 || !unsent.includes(parent)) return undefined;
+  const isCreation = unsent.some((revision) => generationOf(revision) === 1 && !isDefaultRevision(revision));
+  return isCreation || isDefaultRevision(parent) ? undefined : findRevisionInDeviceEntry(entry, parent);
+}
+
+/** Each refused version, also the edits that refused deletions have. */
+export function refusedVersionsOf({ refused = [] }: DeviceDocumentEntry): RefusedDocumentVersion[] {
+  return refused.flatMap((each) => (each.deletedEdit ? [each, each.deletedEdit] : each));
+}
+
 /** The entry with another graph, and with only the versions that it needs. Of two versions of one revision the later one counts. */
 export function replaceDeviceEntryGraph(entry: DeviceDocumentEntry, grown: RevisionGraph): DeviceDocumentEntry {
   const known = new Map(entry.versions.map((version) => [version.rev, version]));
@@ -288,6 +306,7 @@ export function replaceDeviceEntryGraph(entry: DeviceDocumentEntry, grown: Revis
     ...graph.leaves.map(({ revision }) => revision),
     ...conflictAncestorOf(graph),
     ...unsent.flatMap(({ parents }) => parents.filter((parent) => !own.has(parent))),
+    ...graph.leaves.flatMap((leaf) => editDeletedBy(entry, leaf)?.rev ?? []),
     ...[...unsentRevisionsToPush(graph, entry), ...recent.slice(0, recentVersions)].map(({ revision }) => revision),
   ]);
   const [former] = entry.sides > 0 && sides.length === 0 && graph.leaves.length > 0 ? entry.versions : [];

@@ -11,6 +11,7 @@ import {
   findRevisionGraphNode,
   type RevisionGraph,
   type RevisionGraphNode,
+  revisionGraphNodeOf,
 } from '../../../core/document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../../core/document/graph/revision-path.ts';
 import { looksLikeDerivedTombstone } from '../../../core/document/graph/tree-projection.ts';
@@ -20,6 +21,7 @@ import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,
+  editDeletedBy,
   encodeLeafHistory,
   findRevisionInDeviceEntry,
   flagDeviceEntryUnconfirmed,
@@ -102,26 +104,31 @@ export function applyPushRefusal(
     parseRevisionHistory(entry.history).nodes.filter(({ revision }) => !isLaterMerge(revision)),
   );
   const refused = entry.refused?.filter(({ rev }) => !own.has(rev)) ?? [];
-  for (const leaf of graph.leaves) {
-    const { deleted, revision } = leaf;
-    const version = findRevisionInDeviceEntry(entry, revision);
-    if (!version || !own.has(revision) || looksLikeDerivedTombstone(revision)) continue;
-    let base: RevisionId | undefined = revision;
+  const asRefused = (version: DeviceDocumentVersion): RefusedDocumentVersion => {
+    const node = revisionGraphNodeOf(graph, version.rev);
+    const { deleted } = node;
+    let base: RevisionId | undefined = version.rev;
     const path: RevisionId[] = [];
     for (; base && own.has(base); base = findRevisionGraphNode(graph, base)?.parents[0]) path.push(base);
     // Only the field versions know of a value that several edits have changed and changed back.
     // And only the path shows a node that a text comes from a purged revision, which the device has offered again.
     const tellsMore = version.marks !== undefined || 'yjs' in JSON.parse(version.body);
     const needsPath = path.some(wasMadeUnderFieldRules) || (path.length > 1 && tellsMore);
-    refused.push({
+    const edit = editDeletedBy(entry, node);
+    return {
       ...version,
       deleted,
       base,
       error,
       reason,
       path: !deleted && needsPath ? path : undefined,
-      ...(version.isLost && { history: encodeLeafHistory(graph, leaf) }),
-    });
+      ...(version.isLost && { history: encodeLeafHistory(graph, node) }),
+      ...(edit && !edit.isLost && { deletedEdit: asRefused(edit) }),
+    };
+  };
+  for (const { revision } of graph.leaves) {
+    const version = findRevisionInDeviceEntry(entry, revision);
+    if (version && own.has(revision) && !looksLikeDerivedTombstone(revision)) refused.push(asRefused(version));
   }
   return discardUnsentRevisions({ ...entry, refused });
 }
@@ -149,6 +156,7 @@ export function requeuePushedRevisions(
   return replaceDeviceEntryGraph(requeueLostRevisions(entry, again), parseRevisionHistory(entry.history));
 }
 
+/** A deletion and the edit that it has deleted go together. */
 export function dismissRefusedEdit(entry: DeviceDocumentEntry, rev: string): DeviceDocumentEntry {
-  return { ...entry, refused: entry.refused?.filter((each) => each.rev !== rev) };
+  return { ...entry, refused: entry.refused?.filter((each) => each.rev !== rev && each.deletedEdit?.rev !== rev) };
 }

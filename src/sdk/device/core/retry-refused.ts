@@ -9,8 +9,13 @@ import {
 import { yieldingKindOf } from '../../../core/document/merge/yielding-roots.ts';
 import { formatRevisionHistory, parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
-import type { DeviceDocumentEntry, DeviceWriteContext, RefusedDocumentVersion } from './document-entry.ts';
-import { applyDeviceEdit, parentRevisionsForEdit } from './edits.ts';
+import {
+  type DeviceDocumentEntry,
+  type DeviceWriteContext,
+  type RefusedDocumentVersion,
+  refusedVersionsOf,
+} from './document-entry.ts';
+import { applyDeviceEdit, type DeviceEditResult, parentRevisionsForEdit } from './edits.ts';
 import { setFormerTalliesApart } from './former-tallies.ts';
 import { mergeDeviceDocumentEntries, reinstateRefusedEdit } from './pulled-documents.ts';
 import { dismissRefusedEdit } from './push-offers.ts';
@@ -20,7 +25,7 @@ export function retryRefusedEdit(
   rev: RevisionId,
   context: DeviceWriteContext,
 ): DeviceDocumentEntry {
-  const refused = entry.refused?.find((each) => each.rev === rev);
+  const refused = refusedVersionsOf(entry).find((each) => each.rev === rev);
   if (!refused) return entry;
   const rest = dismissRefusedEdit(entry, rev);
   const { base, history, missingAttachments: _, path, ...version } = refused;
@@ -31,16 +36,26 @@ export function retryRefusedEdit(
     const apart = setFormerTalliesApart(lost, entry.history, context);
     return resolveDeviceConflict(mergeDeviceDocumentEntries(rest, apart), context);
   }
-  const parents = parentsOfRetry(rest, base);
   const yields = yieldingKindOf(rev);
   // A revision that yields goes on doing so, or its retry would replace the values that it has found.
   if (yields && entry.sides > 0)
     return resolveDeviceConflict(applyDeviceEdit(rest, { ...refused, parents: [], yields }, context).entry, context);
-  const again =
-    path && parents[0] === base
-      ? applyDeviceEdit(reinstateRefusedEdit(rest, refused), { ...refused, parents: [rev] }, context)
-      : applyDeviceEdit(rest, { ...refused, parents }, context);
-  return resolveDeviceConflict(again.entry, context);
+  return resolveDeviceConflict(redoRefusedEdit(rest, refused, context).entry, context);
+}
+
+function redoRefusedEdit(
+  entry: DeviceDocumentEntry,
+  refused: RefusedDocumentVersion,
+  context: DeviceWriteContext,
+): DeviceEditResult {
+  const { base, deletedEdit, path, rev } = refused;
+  // The next refusal has to list the deleted edit again.
+  const edit = deletedEdit && redoRefusedEdit(entry, deletedEdit, context);
+  if (edit) return applyDeviceEdit(edit.entry, { ...refused, parents: [edit.rev] }, context);
+  const parents = parentsOfRetry(entry, base);
+  return path && parents[0] === base
+    ? applyDeviceEdit(reinstateRefusedEdit(entry, refused), { ...refused, parents: [rev] }, context)
+    : applyDeviceEdit(entry, { ...refused, parents }, context);
 }
 
 /** Goes on without the attachments for which the edit waits. A lost revision cannot keep its id then, so it becomes an edit. */

@@ -6,7 +6,12 @@ import { invalidCallError } from '../../client/client-errors.ts';
 import { checkCallOptions, refuseMisplacedOptions } from '../../client/input/options.ts';
 import { abortableSleep } from '../../client/requests/waiting.ts';
 import type { Call } from '../../client/types/client-types.ts';
-import { findDescendantLeaf, findRevisionInDeviceEntry, hasUnsentRevisions } from '../core/document-entry.ts';
+import {
+  findDescendantLeaf,
+  findRevisionInDeviceEntry,
+  hasUnsentRevisions,
+  refusedVersionsOf,
+} from '../core/document-entry.ts';
 import { discardUnsentRevisions, dismissRefusedEdit } from '../core/push-offers.ts';
 import { retryRefusedEdit, retryWithoutMissingAttachments } from '../core/retry-refused.ts';
 import { browserGlobals } from '../ports/browser.ts';
@@ -212,7 +217,7 @@ export function createDeviceDatabase<Body extends object>(
     async refusedAttachment(refused, name) {
       const { id, rev } = checkRefusedEditArgument(refused);
       const { files, pages } = await upToDate();
-      const version = pages.entry(id).refused?.find((each) => each.rev === rev);
+      const version = refusedVersionsOf(pages.entry(id)).find((each) => each.rev === rev);
       const stub = version?.attachments?.find((each) => each.name === name);
       return stub && (await files.get(stub.blob))?.slice(0, undefined, stub.contentType);
     },

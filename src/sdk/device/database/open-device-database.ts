@@ -290,22 +290,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     const isPart = !hasSyncedSelectors(replica.pages.facts, this.#selectors);
     const differs = unsent > 0 || refillsFrom !== undefined || open.some(({ isStale }) => isStale);
     const isBusy = state === 'synced' ? differs || isPart : state === 'connecting' && position && !isFilled;
-    const refused = open
-      .filter((entry) => entry.refused)
-      .flatMap(({ id, refused }) =>
-        refused!.map((version) => {
-          const { error, reason, rev } = version;
-          const publicRefused = this.#refused.get(version) ?? {
-            id,
-            rev,
-            document: this.documentOrTombstoneOf(id, version),
-            error,
-            reason,
-          };
-          this.#refused.set(version, publicRefused);
-          return publicRefused;
-        }),
-      );
+    const refused = open.flatMap(({ id, refused = [] }) => refused.map((version) => this.#refusedOf(id, version)));
     return {
       state: replica.lost ? 'needs-reload' : replica.isFull ? 'full' : isBusy ? 'syncing' : state,
       reason: replica.lost?.message ?? reason,
@@ -315,6 +300,21 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
       delayed,
       refused,
     };
+  }
+
+  /** One version always gives the same object. */
+  #refusedOf(id: string, version: RefusedDocumentVersion): Refused<Body> {
+    const { deletedEdit, error, reason, rev } = version;
+    const refused = this.#refused.get(version) ?? {
+      id,
+      rev,
+      document: this.documentOrTombstoneOf(id, version),
+      error,
+      reason,
+      ...(deletedEdit && { deletedEdit: this.#refusedOf(id, deletedEdit) }),
+    };
+    this.#refused.set(version, refused);
+    return refused;
   }
 
   /** Syncs the documents of further selectors too. Any tab may be the one that syncs, so all learn of them. */

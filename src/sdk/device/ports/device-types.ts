@@ -160,6 +160,8 @@ export interface Refused<Body> {
   readonly document: Doc<Body> & { readonly _deleted?: true };
   readonly error: string;
   readonly reason: string;
+  /** Only of a deletion: the unsent edit that it has deleted. A `retry` of this edit sends it in place of the deletion. */
+  readonly deletedEdit?: Refused<Body>;
 }
 
 /** It is the same in all tabs that have the same selector. Each change makes a new object. */
@@ -223,6 +225,7 @@ export interface DeviceDatabase<Body extends object> extends ClientCallsOnDevice
   readonly sync: SyncStatus<Body>;
   /**
    * Waits while `sync.isLoading`. It also resolves at the deadline, and when the first sync has stored nothing for five seconds.
+   * @throws RequestError 400 `closed` when the database or the device is closed during the wait
    * @example await notes.ready(); const first = await notes.find({}).page();
    */
   ready(options?: Call): Promise<void>;

@@ -3,7 +3,7 @@
 import type { AttachmentStub } from '../../../core/document/document.ts';
 import { bytesToHex } from '../../client/ids/random-ids.ts';
 import { sha256Hex } from '../../client/ids/sha256.ts';
-import { type DeviceDocumentEntry, hasUnsentOrRefusedEdits } from '../core/document-entry.ts';
+import { type DeviceDocumentEntry, hasUnsentOrRefusedEdits, refusedVersionsOf } from '../core/document-entry.ts';
 import { type DeviceStorage, StorageFullError, StorageLostError } from '../ports/storage.ts';
 
 export const attachmentCacheBytesMax = 200_000_000;
@@ -78,8 +78,10 @@ export class DeviceAttachmentStore {
   }
 }
 
-export function attachmentHashesOf({ refused = [], versions }: DeviceDocumentEntry): string[] {
-  return [...versions, ...refused].flatMap(({ attachments = [] }) => attachments.map(({ blob }) => blob));
+export function attachmentHashesOf(entry: DeviceDocumentEntry): string[] {
+  return [...entry.versions, ...refusedVersionsOf(entry)].flatMap(({ attachments = [] }) =>
+    attachments.map(({ blob }) => blob),
+  );
 }
 
 export async function sha256OfBlob(content: Blob): Promise<string> {
