@@ -6,6 +6,8 @@ export const findings: Readonly<Record<string, string>> = {
     '6 write:8877+196 write:2511+2135 backup:8361+1037',
   'a bootstrapping leaderless replica takes a write that the validation function forbids':
     '120 grow:8579+2070 cut:5510+899 write:6476+383',
+  'a repeated `node add` is refused before all nodes list the new member':
+    '128 damage-links:6744+32 slow-node:7005+1 grow:4470+19 restart:6518+125',
   'a join through a node that has just started fails, and blames the secret': '120 grow:8579+2070',
   'a switch loses the words of a live editor who has left': '32 edit-live:15+0 switch:2+450',
   'a removed node takes the words of a live editor with it': '5113 edit-live:7120+0 shrink:5201+150',

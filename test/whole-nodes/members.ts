@@ -20,11 +20,15 @@ export async function startNewNode(world: World, random: SeededRandom): Promise<
   return host;
 }
 
-/** The kind of each member, by name, from the first node whose list is confirmed. */
-async function kindsOfMembers(world: World): Promise<Map<string, string>> {
-  const isConfirmed = (answer: Answer) => isOk(answer) && !answer.json.unconfirmed;
-  const { json } = await world.askUntil(isConfirmed, 'admin', 'GET /_cluster/nodes');
-  return new Map(json.nodes.map(({ kind, name }: Record<string, string>) => [name, kind]));
+/** The kind of each member, by name, from the first node whose list is confirmed and as wanted. */
+async function kindsOfMembers(
+  world: World,
+  isWanted: (kinds: ReadonlyMap<string, string>) => boolean = () => true,
+): Promise<Map<string, string>> {
+  const kindsIn = ({ json }: Answer) =>
+    new Map<string, string>(json.nodes.map(({ kind, name }: Record<string, string>) => [name, kind]));
+  const isFinal = (answer: Answer) => isOk(answer) && !answer.json.unconfirmed && isWanted(kindsIn(answer));
+  return kindsIn(await world.askUntil(isFinal, 'admin', 'GET /_cluster/nodes'));
 }
 
 /** Runs `tercet node …` until the members are as wanted: the command may fail although it has done its work. */
@@ -42,7 +46,9 @@ export async function changeMembers(
       ({ code, said } = await run());
     // The list of a follower may lack the last promotion for a moment.
     const wasPromoted = words[0] === 'promote' && said.includes(`${words[1]} is a voter already`);
-    return code === 0 || wasPromoted || isDone(await kindsOfMembers(world))
+    // An earlier attempt has added the node, and a follower that lags does not list it yet.
+    const wasAdded = words[0] === 'add' && /answers 409: \w+ is a .+ already/.test(said);
+    return code === 0 || wasPromoted || isDone(await kindsOfMembers(world, wasAdded ? isDone : undefined))
       ? undefined
       : `tercet node ${words.join(' ')} fails: ${said}`;
   });
