@@ -187,7 +187,7 @@ it.for(['device', 'database'])('rejects the calls that wait when the %s closes, 
   onTestFinished(() => collection.cleanup());
   const waiting = Promise.allSettled([
     notes.get('a'),
-    notes.update('a', (now) => now ?? { text: 'default' }),
+    notes.update('a', (now) => now && { text: 'changed' }),
     notes.patch('a', { set: { n: 1 } }),
     notes.attachment('a', 'a.txt'),
     notes.draft('a').ready,
@@ -195,13 +195,16 @@ it.for(['device', 'database'])('rejects the calls that wait when the %s closes, 
   ]);
   notes.draft('never awaited');
   const ofHook = heldDraftOf(notes, 'a');
+  const updating = notes.update('updated', () => ({ n: 1 })).catch((error) => error);
   await setImmediate();
   void notes.put({ _id: 'own' });
   await (closed === 'device' ? device : notes).close();
   expect(await waiting).toMatchObject(Array(6).fill({ reason: { error: 'closed', writeOutcome: 'did_not_happen' } }));
+  expect(await updating).toMatchObject(closed === 'device' ? { n: 1 } : { error: 'closed' });
   await expect.poll(() => ofHook.state).toMatchObject({ isLoading: false, error: { error: 'closed' } });
   const reopened = deviceWith({ fetch: never, storage }).database('notes');
-  expect(await reopened.unsentEdits()).toMatchObject([{ _id: 'own' }]);
+  const ids = (await reopened.unsentEdits()).map(({ _id }) => _id);
+  expect(ids.sort()).toEqual(closed === 'device' ? ['own', 'updated'] : ['own']);
 });
 
 it('goes on as offline with a call that is made on a closed device', async () => {

@@ -5,7 +5,7 @@ import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
 import { applyPatch, parsePatch } from '../../../core/document/patch.ts';
 import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
 import type { Database } from '../../client/client.ts';
-import { ConflictError, toFailedBulkWriteOutcome } from '../../client/client-errors.ts';
+import { ConflictError, RequestError, toFailedBulkWriteOutcome } from '../../client/client-errors.ts';
 import { DocumentWriteQueue } from '../../client/documents/document-write-queue.ts';
 import { randomHex } from '../../client/ids/random-ids.ts';
 import { idAndRevisionOf } from '../../client/input/id-and-revision.ts';
@@ -89,12 +89,18 @@ export function createDeviceDocumentCalls<Body extends object>(
     return database.link.replica.pages.entry(id);
   }
 
-  /** The wait for a first sync comes before the queue, where it would use up the deadlines of later calls. */
-  async function enqueue<Result>(id: string, call: Call, work: () => Promise<Result>): Promise<Result> {
+  /**
+   * The wait for a first sync comes before the queue, where it would use up the deadlines of later calls.
+   * @param work also runs if the database was closed during the wait, so that no edit is lost. It then gets that error
+   */
+  async function enqueue<Result>(id: string, call: Call, work: (closed: unknown) => Promise<Result>): Promise<Result> {
     checkDeviceDocumentId(id);
     checkDeviceCallOptions(call);
-    await waitForDocument(database, view, id, call);
-    return writeQueue.run(id, { ...call, deadlineMs: call.deadlineMs ?? deviceDeadlineMsDefault }, work);
+    const closed = await waitForDocument(database, view, id, call).catch((error: unknown) => {
+      if (error instanceof RequestError && error.error === 'closed') return error;
+      throw error;
+    });
+    return writeQueue.run(id, { ...call, deadlineMs: call.deadlineMs ?? deviceDeadlineMsDefault }, () => work(closed));
   }
 
   return {
@@ -139,11 +145,12 @@ export function createDeviceDocumentCalls<Body extends object>(
 
     update(id, change, options = {}) {
       const store = database.writer();
-      return enqueue(id, options, async () => {
+      return enqueue(id, options, async (closed) => {
         for (;;) {
           checkDeviceCallOptions(options);
           const now = readDeviceDocument(database, await entryOf(id));
           const next = await change(now);
+          if (closed && !now && !next) throw closed;
           if (next === undefined) return now;
           try {
             const document = { _attachments: now?._attachments, ...next, _id: id, _rev: now?._rev };
@@ -163,10 +170,10 @@ export function createDeviceDocumentCalls<Body extends object>(
       checkDocumentIsJson(given);
       const patch = rethrowAsRequestError(() => parsePatch(JSON.parse(JSON.stringify(given ?? null))));
       const store = database.writer();
-      return enqueue(id, options, async () => {
+      return enqueue(id, options, async (closed) => {
         for (;;) {
           const [winner] = deviceEntryLiveLeaves(await entryOf(id));
-          if (!winner) throw documentNotFoundError(id);
+          if (!winner) throw closed ?? documentNotFoundError(id);
           const body = serializeDocumentBody(() => applyPatch(exactBodyOf(id, winner), patch));
           const attachments = (winner.attachments ?? []).map(({ name }) => [name, {}] as const);
           try {
