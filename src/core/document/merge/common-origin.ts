@@ -29,6 +29,7 @@ import {
   type DocumentHistoryReader,
   deriveFieldVersionsFromAncestors,
   deriveFromParents,
+  pathToAncestorWithFieldVersions,
   type RevisionWithFieldVersions,
   withComparableValues,
   withInitialFieldVersions,
@@ -54,7 +55,7 @@ export function deriveComparableFieldVersions(
     revision,
     nearest,
     own: withInitialFieldVersions(history, revision),
-    recorded: deriveFieldVersionsFromAncestors(history, revision),
+    recorded: withRecordedWrites(history, revision),
   }));
   const versioned = new Map<RevisionId, RevisionWithFieldVersions>();
   const versionedAs = (revision: RevisionId) => {
@@ -73,6 +74,12 @@ export function deriveComparableFieldVersions(
   // An origin that has no source before it stays as an ordinary write.
   const { origin } = versioned.values().next().value!.vector;
   return leaves.map(versionedAs).map((leaf) => ({ ...leaf, vector: { ...leaf.vector, origin } }));
+}
+
+/** Undefined where only contents tell of a revision. Replicas have different ones between the sources, and must make the same merge. */
+function withRecordedWrites(history: DocumentHistoryReader, revision: RevisionId) {
+  const start = pathToAncestorWithFieldVersions(history, revision).at(-1);
+  return start && history.fieldVersionsOf(start) ? deriveFieldVersionsFromAncestors(history, revision) : undefined;
 }
 
 /** The nearest sources from which both a revision and its origin come. A device may name any origin, and a merge that of another side. */
