@@ -71,6 +71,8 @@ export function deriveComparableFieldVersions(
     else if (recorded) versioned.set(revision, rebased(recorded, [first, ...others], history.digest));
     else versioned.set(revision, deriveFromParents([first, ...others], [revision, own], history));
   }
+  // Replicas without field versions know different parts of histories that began apart, and would join those in different ways.
+  if (!contents.some(({ recorded }) => recorded)) return leaves.map(versionedAs);
   // An origin that has no source before it stays as an ordinary write.
   const { origin } = versioned.values().next().value!.vector;
   return leaves.map(versionedAs).map((leaf) => ({ ...leaf, vector: { ...leaf.vector, origin } }));
