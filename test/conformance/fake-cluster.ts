@@ -41,7 +41,8 @@ export interface FakeGroup {
   /** True says so only: there is nobody to take an edit to. */
   forwardsEdits: boolean;
   readonly requestedAcks: (RequestedAckSettings | undefined)[];
-  readonly barriers: { count: number };
+  /** Read barriers wait for `held`, and fail with it. */
+  readonly barriers: { count: number; held?: Promise<void> | undefined };
   readonly promotions: object[];
   readonly transfers: (string | undefined)[];
   readonly nodeChanges: string[];
@@ -179,6 +180,7 @@ function fakeCluster({ name, group, databases, listeners, time }: Fake): Cluster
     onLeaderChange,
     readBarrier: async () => {
       group.barriers.count += 1;
+      await group.barriers.held;
       if (group.confirmedBy === undefined) throw failure('service_unavailable', 'No leader confirmed it.');
       return { index: group.applied.index, by: group.confirmedBy };
     },

@@ -210,6 +210,33 @@ test.each([
   await expect.poll(() => stillOpen(feeds), waitOptions).toEqual([]);
 });
 
+test.each([
+  ['user', accountOf, (stored: object, password: string) => ({ ...stored, password })],
+  ['server admin', (name: string) => `/_node/_local/_config/admins/${name}`, (_: object, password: string) => password],
+])(
+  'the node that has acknowledged the password of a %s takes that one, and no earlier one',
+  async (_, placeOf, bodyOf) => {
+    for (const node of nodes) {
+      const name = `u${++made}`;
+      const login = (password: string) => ({ authorization: `Basic ${btoa(`${name}:${password}`)}` });
+      const statusWith = async (password: string) =>
+        (await ask(node, 'GET /_session', undefined, login(password))).status;
+      const setPassword = async (password: string) => {
+        const { json, status } = await admin(`GET ${placeOf(name)}`);
+        const stored = status === 200 ? json : { name, type: 'user', roles: [] };
+        expect((await ask(node, `PUT ${placeOf(name)}`, bodyOf(stored, password), as('root'))).status).toBeLessThan(
+          300,
+        );
+      };
+      // A follower is behind after most writes, but not after each.
+      for (let round = 1; round <= 5; round++) {
+        await setPassword(`word ${round}`);
+        expect([await statusWith(`word ${round - 1}`), await statusWith(`word ${round}`)]).toEqual([401, 200]);
+      }
+    }
+  },
+);
+
 test('an admin of a database cannot undo his removal with a request that he kept ready', async () => {
   const name = await member();
   const own = { admins: { names: [name] }, members: { names: [name] } };

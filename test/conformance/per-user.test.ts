@@ -315,8 +315,6 @@ test('an account and a `_security` stay small, and a full database does not stop
 });
 
 test('a live editor is told that its text does not fit', async () => {
-  // The node has to know the user's new password first, because that ends the connections of the user.
-  await ask('root', 1, 'GET', documentOf('otto'));
   const headers = { authorization: `Basic ${btoa('otto:word')}` };
   const editor = openEditor(nodes[1]!.url, databaseOf('otto').slice(1), 'page', { headers });
   onTestFinished(editor.close);

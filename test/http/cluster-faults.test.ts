@@ -5,6 +5,7 @@ import { performance } from 'node:perf_hooks';
 import { setImmediate } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { leaderWaitTimeoutMs } from '../../src/core/config/config.ts';
+import { failure } from '../../src/core/errors/errors.ts';
 import type { LeaderLocation } from '../../src/replication/services/node-services.ts';
 import { type FakeNode, startFakeNode } from '../conformance/fake-cluster.ts';
 import { closedUrl } from '../network/ports.ts';
@@ -43,6 +44,7 @@ afterEach(async () => {
   // A turn of the loop, in which the follower notices that its connections are closed.
   await follower.app.request('GET', '/livez');
   follower.group.place = { kind: 'there', name: 'n1', url };
+  follower.group.barriers.held = undefined;
   received = '';
 });
 afterAll(async () => {
@@ -64,6 +66,36 @@ const answer = (body: string): string =>
 it('a leader that vanishes with the whole request leaves its outcome unknown', async () => {
   play = (socket, text) => isWhole(text) && socket.destroy();
   expect(await put()).toEqual([503, 'write_outcome_unknown', 'unknown']);
+});
+
+it.each(['/ledger/_security', '/_node/_local/_config/admins/anna'])(
+  'the answer to PUT %s waits until the follower has caught up, and outlasts the leader',
+  async (path) => {
+    const { barriers } = follower.group;
+    const before = barriers.count;
+    let failBarrier!: (cause: Error) => void;
+    barriers.held = new Promise((_, reject) => {
+      failBarrier = reject;
+    });
+    play = (socket, text) => isWhole(text) && socket.end(answer(written));
+    const answered = vi.fn(({ json }: { json: unknown }) => json);
+    const writing = follower.app.request('PUT', path, { a: 1 }).then(answered);
+    await expect.poll(() => [barriers.count - before, sockets.size]).toEqual([1, 0]);
+    await follower.app.request('GET', '/livez');
+    expect(answered).not.toHaveBeenCalled();
+    failBarrier(failure('service_unavailable'));
+    expect(await writing).toEqual(JSON.parse(written));
+  },
+);
+
+it('neither a refused change of access nor a written document waits for the follower', async () => {
+  const before = follower.group.barriers.count;
+  play = (socket, text) => isWhole(text) && socket.end(answer(written).replace('201 Created', '403 Forbidden'));
+  expect((await follower.app.request('PUT', '/ledger/_security', { a: 1 })).status).toBe(403);
+  await expect.poll(() => sockets.size).toBe(0);
+  play = (socket, text) => isWhole(text) && socket.end(answer(written));
+  expect((await put())[0]).toBe(201);
+  expect(follower.group.barriers.count).toBe(before);
 });
 
 it('a write that a former leader refuses goes on at once where the next one is known by then', async () => {

@@ -93,15 +93,28 @@ export type RequestForwardingTimeout =
 export interface RequestForwarder {
   /**
    * @param timeout whether to give up when the other node stops leading, or when it has not begun to answer in time
+   * @param beforeSuccess an answer that tells of success waits for this
    * @throws TercetError, clientDisconnectedError when the request cannot be tried again
    */
-  forward(exchange: ClientExchange, to: PeerNode, timeout: RequestForwardingTimeout): Promise<RequestForwardingResult>;
+  forward(
+    exchange: ClientExchange,
+    to: PeerNode,
+    timeout: RequestForwardingTimeout,
+    beforeSuccess?: () => Promise<void>,
+  ): Promise<RequestForwardingResult>;
   close(): void;
 }
 
 interface PendingForward {
   readonly to: PeerNode;
   readonly outgoing: ClientRequest;
+}
+
+interface RelayOptions {
+  readonly outgoing: ClientRequest;
+  /** The body is held back until the other node asks for it. */
+  readonly awaitsContinue: boolean;
+  readonly beforeSuccess: (() => Promise<void>) | undefined;
 }
 
 interface Connection {
@@ -129,7 +142,7 @@ export function createRequestForwarder(
     return { send: isTls ? httpsRequest : httpRequest, agent: isTls ? agents.https : agents.http, ...tlsOptions() };
   };
   return {
-    forward: (exchange, to, timeout) => {
+    forward: (exchange, to, timeout, beforeSuccess) => {
       if (exchange instanceof HttpExchange) exchange.endWithClient();
       exchange.trace?.recordHop('sent', 'forward', to.name);
       const outgoing = open(exchange, to, connectionTo(exchange, to));
@@ -138,7 +151,7 @@ export function createRequestForwarder(
       if (awaitsContinue) outgoing.setHeader('Expect', '100-continue');
       if (isBounded) abortAfterTimeout(clock, outgoing, timeout.answerMsMax);
       else if (timeout !== 'always') watchOf(timeout.whileLeading).add({ to, outgoing });
-      return relay(exchange, to, { outgoing, awaitsContinue });
+      return relay(exchange, to, { outgoing, awaitsContinue, beforeSuccess });
     },
     close: () => {
       for (const watch of watches.values()) watch.close();
@@ -231,14 +244,25 @@ function lengthHeader({ bufferedBody, headers }: ClientExchange): Record<string,
 function relay(
   exchange: ClientExchange,
   to: PeerNode,
-  /** `awaitsContinue`: the body is held back until the other node asks for it. */
-  { outgoing, awaitsContinue }: { readonly outgoing: ClientRequest; readonly awaitsContinue: boolean },
+  { outgoing, awaitsContinue, beforeSuccess }: RelayOptions,
 ): Promise<RequestForwardingResult> {
   const link = { isConnected: false };
   watchConnecting(exchange.services.clock, outgoing, link);
   const stopWatching = exchange.whenOver(() => outgoing.destroy(clientDisconnectedError));
   let isRepeatable = !hasStreamingBody(exchange) || awaitsContinue;
   const notTaken = (error: TercetError): RequestForwardingResult => ({ kind: 'not_taken', isRepeatable, error });
+  const passOn = async (reply: IncomingMessage): Promise<RequestForwardingResult> => {
+    try {
+      if (beforeSuccess !== undefined && (reply.statusCode ?? 502) < 300) await beforeSuccess();
+      if (exchange instanceof SocketCall)
+        return relayToSocket(exchange, reply, () => connectionLostError(to, outgoing));
+      relayResponse(exchange as HttpExchange, reply);
+      return { kind: 'answered' };
+    } catch (error) {
+      reply.destroy();
+      throw error;
+    }
+  };
   const answered = new Promise<RequestForwardingResult>((resolve, reject) => {
     outgoing.once('response', (reply) => {
       exchange.trace?.recordHop('arrived', 'reply', to.name);
@@ -252,17 +276,7 @@ function relay(
         reject(strategySwitchedError());
         return;
       }
-      if (exchange instanceof SocketCall) {
-        resolve(relayToSocket(exchange, reply, () => connectionLostError(to, outgoing)));
-        return;
-      }
-      try {
-        relayResponse(exchange as HttpExchange, reply);
-        resolve({ kind: 'answered' });
-      } catch (error) {
-        reply.destroy();
-        reject(error);
-      }
+      resolve(passOn(reply));
     });
     outgoing.on('error', (cause) => {
       if (cause === clientDisconnectedError || exchange.isClientGone) reject(clientDisconnectedError);

@@ -18,6 +18,7 @@ test('a node that leaves its group while a request waits for the next leader ref
   const clock = new TestClock();
   const exchange = {
     services: { clock },
+    segments: ['notes'],
     header: () => undefined,
     bufferedBody: new Uint8Array(0),
     mustHaveLogin: () => undefined,

@@ -51,12 +51,31 @@ export async function forwardUnlessLeader(
     if (isForwarded || isRefused || forwarder === undefined)
       throw failure('not_leader', `${leader.name} leads, at ${leader.url}; the write did not happen.`);
     await bufferSmallRequestBody(exchange);
-    const forwarded = await forwarder.forward(exchange, leader, { whileLeading: cluster });
+    const beforeSuccess = changesAccessHere(exchange) ? () => catchUpWithWrite(cluster) : undefined;
+    const forwarded = await forwarder.forward(exchange, leader, { whileLeading: cluster }, beforeSuccess);
     if (forwarded.kind === 'answered') return 'answered';
     if (!forwarded.isRepeatable || clock.monotonic() >= deadline) throw forwarded.error;
     // A change of leader during the refusal is not reported again, so the present leader is read first.
     const now = await cluster.leader(0);
     if (now.kind === 'there' && now.name === leader.name) await awaitLeaderChange(clock, cluster);
+  }
+}
+
+/**
+ * Whether the request writes users, server admins or a `_security`, which each node checks by its own copy. A follower that acknowledged
+ * such a write before it had applied it would still take an old password, and could refuse a new password or a new member.
+ */
+function changesAccessHere({ segments: [first, second, third], services }: ClientExchange): boolean {
+  const isOfAccess = first === '_users' || second === '_security' || (first === '_node' && third === '_config');
+  return isOfAccess && services.cluster?.hasDocuments() === true;
+}
+
+async function catchUpWithWrite(cluster: LeadershipServices): Promise<void> {
+  try {
+    await cluster.readBarrier();
+  } catch (cause) {
+    // The write has happened, and the client must hear so, also if the leader is gone by now.
+    if (!(cause instanceof TercetError)) throw cause;
   }
 }
 
