@@ -179,8 +179,9 @@ it('does not take the answer of a region that lags behind the one that told of a
     await Operator.of(world).untilCalm();
     const heal = world.network.cut((from, to) => [from, to].includes(new URL(east!.url).hostname));
     expect((await world.ask('anna', west!, `PUT /${name}/late`, {})).status).toBe(201);
+    // The other region may repeat the first change, so the number of changes proves nothing.
     await world.eventually('feeds skip nothing', async () =>
-      worker.done.length === 2 ? undefined : 'late is missing',
+      worker.done.some((change) => change.startsWith(`${name} late `)) ? undefined : 'late is missing',
     );
     heal();
   }));
