@@ -296,6 +296,21 @@ test('a client that waits to be told to go on is told so', async () => {
   expect(await app.raw(text)).toMatch(/^HTTP\/1.1 100 Continue\r\n\r\nHTTP\/1.1 201 Created\r\n/);
 });
 
+test('a client that was told to go on may finish its refused body, so that no reset overtakes the refusal', async () => {
+  const socket = createConnection({ host: '127.0.0.1', port: app.port });
+  let answers = '';
+  socket.on('data', (chunk) => {
+    answers += chunk.toString('latin1');
+  });
+  socket.write('PUT /db/y/a HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nTransfer-Encoding: chunked\r\n\r\n');
+  socket.write(`${(60_000).toString(16)}\r\n${'x'.repeat(60_000)}\r\n`);
+  while (!answers.includes('"error"')) await once(socket, 'data');
+  expect(answers).not.toMatch(/connection: close/i);
+  socket.write(`0\r\n\r\nGET /db/doc HTTP/1.1\r\n${head}\r\n`);
+  await once(socket, 'close');
+  expect(answers.match(/HTTP\/1\.1 \d\d\d/g)).toEqual(['HTTP/1.1 100', 'HTTP/1.1 413', 'HTTP/1.1 200']);
+});
+
 test('a client that goes away in the middle of its body leaves nothing behind', async () => {
   const written = new Promise<void>((resolve) => {
     const socket = createConnection({ host: '127.0.0.1', port: app.port }, () => {

@@ -1,6 +1,7 @@
 /** Leaders that vanish, fall silent or answer by halves, played by bare sockets behind a real follower. */
 
-import { createServer, type Server, type Socket } from 'node:net';
+import { once } from 'node:events';
+import { createConnection, createServer, type Server, type Socket } from 'node:net';
 import { performance } from 'node:perf_hooks';
 import { setImmediate } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
@@ -220,6 +221,27 @@ it('a write whose body was still on its way did not happen', async () => {
   expect(response.status).toBe(503);
   expect(response.headers.get('tercet-write')).toBe('did_not_happen');
   expect(((await response.json()) as { error: string }).error).toBe('service_unavailable');
+});
+
+it('a body that the leader refuses halfway does not go on to it, and the client keeps its connection', async () => {
+  play = (socket, text) => {
+    if (text.endsWith('\r\n\r\n')) return void socket.write('HTTP/1.1 100 Continue\r\n\r\n');
+    socket.write(answer('{"error":"quota_exceeded"}').replace('201 Created', '507 Insufficient Storage'));
+    play = () => undefined;
+  };
+  const client = createConnection({ host: '127.0.0.1', port: follower.app.port });
+  let answers = '';
+  client.on('data', (chunk) => {
+    answers += chunk.toString('latin1');
+  });
+  const rest = 'y'.repeat(500_000);
+  client.write(`PUT /ledger/doc/file HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${rest.length + 1}\r\n\r\nx`);
+  while (!answers.includes('quota_exceeded')) await once(client, 'data');
+  client.write(`${rest}GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n`);
+  await once(client, 'close');
+  expect(answers.match(/HTTP\/1\.1 \d\d\d/g)).toEqual(['HTTP/1.1 507', 'HTTP/1.1 200']);
+  await expect.poll(() => sockets.size).toBe(0);
+  expect(received).toMatch(/\r\n\r\nx$/);
 });
 
 it('half an answer is not passed off as a whole one', async () => {

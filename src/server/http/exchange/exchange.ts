@@ -300,7 +300,8 @@ export abstract class ClientExchange implements Caller {
 export class HttpExchange extends ClientExchange {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
-  readonly expectsContinue: boolean;
+  /** The client holds its body back until {@link askForBody}. */
+  awaitsContinue: boolean;
   /** Set by the router once the user is known to have the right to the route. Until then only a small body is read. */
   hasRight = false;
   /** A `Set-Cookie` value for the answer. */
@@ -322,7 +323,7 @@ export class HttpExchange extends ClientExchange {
     super(shared, { method: methodOf(request), url: request.url ?? '/', headers: request.headers });
     this.request = request;
     this.response = response;
-    this.expectsContinue = expectsContinue;
+    this.awaitsContinue = expectsContinue;
     this.takeOver = takeOver;
     // An editor that is turned away may have sent frames already.
     this.closesConnection = takeOver !== undefined;
@@ -338,6 +339,11 @@ export class HttpExchange extends ClientExchange {
 
   get hasBegunAnswer(): boolean {
     return this.response.headersSent;
+  }
+
+  askForBody(): void {
+    if (this.awaitsContinue) this.response.writeContinue();
+    this.awaitsContinue = false;
   }
 
   mustHaveLogin(): void {

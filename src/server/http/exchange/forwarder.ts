@@ -315,7 +315,7 @@ function sendBody(exchange: ClientExchange, outgoing: ClientRequest): void {
     outgoing.end(exchange.bufferedBody);
     return;
   }
-  const { request, expectsContinue, response, shared } = exchange;
+  const { request, shared } = exchange;
   try {
     shared.bodyWatchdog.throwIfAborted(request);
   } catch (cause) {
@@ -326,8 +326,14 @@ function sendBody(exchange: ClientExchange, outgoing: ClientRequest): void {
     outgoing.destroy(clientDisconnectedError);
     return;
   }
-  if (expectsContinue) response.writeContinue();
+  exchange.askForBody();
   request.pipe(outgoing);
+  // The other node may refuse before it has the whole body. The rest is dropped here, or the client's connection would stall.
+  exchange.whenOver(() => {
+    if (outgoing.writableEnded) return;
+    request.unpipe(outgoing).resume();
+    outgoing.destroy();
+  });
 }
 
 /** The other node refused the request before it began, because it is not the leader. */

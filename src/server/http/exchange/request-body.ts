@@ -326,7 +326,7 @@ export function isBodyGzipped(exchange: HttpExchange): boolean {
 function startReading(exchange: HttpExchange, { bytesMax, tooLong }: BodyLimit): void {
   exchange.shared.bodyWatchdog.throwIfAborted(exchange.request);
   if (Number(exchange.request.headers['content-length'] ?? 0) > bytesMax) throw tooLong();
-  if (exchange.expectsContinue && exchange.bufferedBody === undefined) exchange.response.writeContinue();
+  exchange.askForBody();
 }
 
 function beginUpload({ request, services }: HttpExchange, giveUp: BodyUploadProgress['giveUp']) {

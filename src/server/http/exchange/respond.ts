@@ -183,7 +183,7 @@ export function sendErrorResponse(
 ): void {
   const { request } = exchange;
   // A client that was not told to continue will not send its body, so the start of its next request could not be found.
-  if (exchange.expectsContinue && hasRequestBody(request) && !request.complete) exchange.closesConnection = true;
+  if (exchange.awaitsContinue && hasRequestBody(request) && !request.complete) exchange.closesConnection = true;
   const hint = error instanceof ErrorWithHint ? error.hint : undefined;
   sendJsonResponse(exchange, error.status, { ...toErrorJson(error), hint }, [
     ...headers,
