@@ -207,6 +207,65 @@ it.for(['device', 'database'])('rejects the calls that wait when the %s closes, 
   expect(ids.sort()).toEqual(closed === 'device' ? ['own', 'updated'] : ['own']);
 });
 
+/** Gives no pages until `open` is called. */
+function heldStorage(storage = memoryStorage()) {
+  const { open, passed } = gate();
+  const held: typeof storage = { ...storage, pages: (...call) => passed.then(() => storage.pages(...call)) };
+  return { open, storage: held };
+}
+
+it.for(['device', 'database'])(
+  'rejects the same calls when the %s closes while reading its storage',
+  async (closed) => {
+    const { open, storage } = heldStorage();
+    const device = deviceWith({ fetch: never, storage });
+    const notes = device.database<Note>('notes');
+    const waiting = Promise.allSettled([
+      notes.get('a'),
+      notes.update('a', (now) => now && { text: 'changed' }),
+      notes.patch('a', { set: { n: 1 } }),
+      notes.attachment('a', 'a.txt'),
+      notes.seed([{ _id: 'default' }]),
+      notes.ready(),
+    ]);
+    const updating = notes.update('updated', () => ({ n: 1 })).catch((error) => error);
+    const results = collect(notes.live({}, { includeLoading: true }));
+    await setImmediate();
+    await (closed === 'device' ? device : notes).close();
+    open();
+    expect(await waiting).toMatchObject(Array(6).fill({ reason: { error: 'closed', writeOutcome: 'did_not_happen' } }));
+    expect(await updating).toMatchObject(closed === 'device' ? { n: 1 } : { error: 'closed' });
+    expect((await results).map(({ isLoading }) => isLoading)).toEqual([true]);
+    expect(notes.sync.isLoading).toBe(false);
+  },
+);
+
+it.for(['device', 'database'])('answers what its storage knows when the %s closes while reading it', async (closed) => {
+  const { world } = await nodeWith([{ _id: 'a' }]);
+  const kept = memoryStorage();
+  const earlier = deviceWith({ fetch: world.fetch, storage: kept });
+  await earlier.database('notes').ready();
+  await earlier.database('unsynced').put({ _id: 'own' });
+  const local = earlier.newDatabase('list');
+  await earlier.close();
+  const { open, storage } = heldStorage(kept);
+  const device = deviceWith({ fetch: never, storage });
+  const databases = ['notes', 'unsynced', local].map((name) => device.database(name));
+  const [notes, unsynced, ofNobody] = databases;
+  const answers = Promise.all([notes!.get('a'), notes!.get('missing'), unsynced!.get('own'), ofNobody!.get('missing')]);
+  await Promise.all((closed === 'device' ? [device] : databases).map((each) => each.close()));
+  open();
+  expect(await answers).toMatchObject([{ _id: 'a' }, undefined, { _id: 'own' }, undefined]);
+});
+
+it.for(['device', 'database'])('answers as offline when the %s closes just after the call', async (closed) => {
+  const device = deviceWith({ fetch: () => Promise.reject(new TypeError('no network')) });
+  const notes = device.database<Note>('notes');
+  await notes.ready();
+  const [answer] = await Promise.all([notes.get('a'), (closed === 'device' ? device : notes).close()]);
+  expect(answer).toBeUndefined();
+});
+
 it('goes on as offline with a call that is made on a closed device', async () => {
   const device = deviceWith({ fetch: never });
   const notes = device.database<Note>('notes');

@@ -23,15 +23,18 @@ export async function waitForFirstSync<Body>(
   { deadlineMs = deviceDeadlineMsDefault, signal }: Call,
   hasArrived = () => false,
 ): Promise<void> {
+  const wasClosed = database.isClosed;
   await database.loaded();
+  // A closed device works as an offline one.
+  if (wasClosed) return;
   const isOver = () => !database.isLoading(view) || database.isStalled || hasArrived();
   let stop = () => {};
   const listen = (wake: () => void) => {
-    stop = database.subscribe(() => isOver() && wake());
+    stop = database.subscribe(() => (database.isClosed || isOver()) && wake());
   };
-  if (isOver()) return;
-  await abortableSleep(deadlineMs, signal, listen).finally(() => stop());
-  if (database.isClosed) throw invalidCallError('The database was closed during its first sync.', 'closed');
+  if (!database.isClosed && !isOver()) await abortableSleep(deadlineMs, signal, listen).finally(() => stop());
+  if (database.isClosed && !isOver())
+    throw invalidCallError('The database was closed during its first sync.', 'closed');
 }
 
 /** Waits until the device has the document or its deletion, or a node has answered that there is none. */
@@ -51,7 +54,7 @@ export function waitForDocument<Body>(
     if (lookups?.includes(id)) listedBy = replica;
     else if (listedBy === replica) return true;
     // A short first sync is stored in one step, so only a long one is seen in the middle.
-    else if (refillsFrom !== undefined && askedOf !== replica) {
+    else if (refillsFrom !== undefined && askedOf !== replica && !database.isClosed) {
       askedOf = replica;
       addLookup(replica, id).catch(replica.options.onFault);
     }

@@ -78,7 +78,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   #selectors: readonly string[] = [];
   readonly #refused = new WeakMap<RefusedDocumentVersion, Refused<Body>>();
   #isDisposed = false;
-  #loopStatus!: SyncLoopStatus;
+  #reportedStatus!: SyncLoopStatus;
   /** As of the replica's last whole step. In the middle of one, its facts may be ahead of its entries. */
   #facts!: DeviceSyncMetadata;
   #stallTimer: ReturnType<typeof setTimeout> | undefined;
@@ -153,7 +153,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
         .then(() => replayJournaledDraftSaves(replica))
         .catch(onFault),
     );
-    this.#loopStatus = { state: 'connecting' };
+    this.#reportedStatus = { state: 'connecting' };
     this.#loading = undefined;
     this.loaded().catch(onFault);
     this.notify([...(former?.pages.entries.keys() ?? [])]);
@@ -169,7 +169,6 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   /** Closes it and refuses further calls, because the device may open another object on the same replica. */
   dispose(): void {
     this.#isDisposed = true;
-    this.#loopStatus = { state: 'offline', reason: 'closed' };
     this.close();
   }
 
@@ -266,12 +265,15 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     return new RequestError(editStatus, edit.error, `"${edit.id}": ${edit.reason}`, 'unknown');
   }
 
-  /** Whether a first sync can still bring documents of the view. A wider selector has a first sync of its own. */
+  /**
+   * Whether a first sync can still bring documents of the view. A wider selector has a first sync of its own.
+   * Closing does not change the answer, because it does not bring the documents.
+   */
   isLoading({ selector }: DeviceDatabaseView): boolean {
     const { isFull, lost } = this.link.replica;
-    if (this.isClosed || isFull || lost || this.#components.newNames.has(this.givenName)) return false;
+    if (isFull || lost || this.#components.newNames.has(this.givenName)) return false;
     // Another tab may report `synced` before this one has read its pull.
-    const isConnected = ['connecting', 'syncing', 'synced'].includes(this.#loopStatus.state);
+    const isConnected = ['connecting', 'syncing', 'synced'].includes(this.#reportedStatus.state);
     return isConnected && !hasSyncedSelectors(this.#facts, [JSON.stringify(selector) ?? '']);
   }
 
@@ -331,12 +333,14 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     const { onFault, tabs } = this.#components;
     const { replica } = link;
     await replica.catchUp();
+    // A database that was closed meanwhile has stopped following its replica.
+    if (link === this.link) this.#facts = replica.pages.facts;
     // A full device must still show its documents.
     await this.#recoverEdits(replica).catch(onFault);
-    if (link.signal.aborted) return;
     // The nodes get such a database only at a sign-in, and under another name.
     if (parseSharedDatabaseName(this.name)?.creator === anonymousDatabaseCreatorHash)
       return this.#setLoopStatus(notSignedInFailure);
+    if (link.signal.aborted) return;
     const syncing = tabs.runInOneTab({
       space: replica.space,
       signal: link.signal,
@@ -394,8 +398,12 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     }, stallMs);
   }
 
+  get #loopStatus(): SyncLoopStatus {
+    return this.#isDisposed ? { state: 'offline', reason: 'closed' } : this.#reportedStatus;
+  }
+
   #setLoopStatus(loopStatus: SyncLoopStatus): void {
-    this.#loopStatus = loopStatus;
+    this.#reportedStatus = loopStatus;
     this.notify([]);
   }
 }
