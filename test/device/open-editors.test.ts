@@ -1,19 +1,23 @@
 /** The law: words that an editor shows are stored, or its app is told. And no key undoes a restore or a purge. */
 
+import type { EventEmitter } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { encode } from 'lib0/encoding';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { WebsocketProvider } from 'y-websocket';
+import { writeSyncStep1 } from 'y-protocols/sync';
+import { messageSync, type WebsocketProvider } from 'y-websocket';
 import * as Y from 'yjs';
 import { SeededRandom } from '../../simulation/random.ts';
 import { SharedText, type TextOptions } from '../../src/sdk/device/text/text.ts';
 import { runBackupCommand } from '../../src/tools/cli/backup.ts';
 import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
 import { runSwitchStrategyCommand } from '../../src/tools/cli/switch.ts';
-import { openEditor } from '../end-to-end/live-editors.ts';
+import { type LiveEditorOptions, openEditor } from '../end-to-end/live-editors.ts';
 import { sizeOfRun } from '../runner/cases.ts';
+import { knownDefect } from '../support/known-defect.ts';
 import { blocksOf, paragraph, textOfBlock } from '../support/rich-texts.ts';
 import { LoneNode } from './lone-node.ts';
 
@@ -41,14 +45,19 @@ async function scene() {
     remote,
     stored: async (id = 'a') => (await remote.get(id))?.text,
     backUp: async () => expect(await runBackupCommand(target)).toBe(0),
-    restore: async (flag = '--replace') =>
-      expect(await runRestoreCommand([...target, '--database', 'notes', flag])).toBe(0),
+    restore: async (flag = '--replace', { node } = lone) =>
+      expect(await runRestoreCommand([target[0]!, '--url', node.url, '--database', 'notes', flag])).toBe(0),
   };
 }
 
-async function connectEditor({ node }: LoneNode, doc: Y.Doc): Promise<WebsocketProvider> {
-  const { close, provider } = openEditor(node.url, 'notes', 'a', { doc });
+function providerOf({ node }: LoneNode, options: LiveEditorOptions): WebsocketProvider {
+  const { close, provider } = openEditor(node.url, 'notes', 'a', { connect: false, ...options });
   onTestFinished(close);
+  return provider;
+}
+
+async function connectEditor(lone: LoneNode, doc: Y.Doc, isTab = false): Promise<WebsocketProvider> {
+  const provider = providerOf(lone, { connect: true, doc, isTab });
   await expect.poll(() => provider.synced, soon).toBe(true);
   return provider;
 }
@@ -62,13 +71,13 @@ function outcomeOfReturn(provider: WebsocketProvider): Promise<number | 'synced'
   });
 }
 
-async function typedLiveAfterBackup() {
+async function typedLiveAfterBackup(isTab = false) {
   const world = await scene();
   await world.remote.put({ _id: 'a', text: 'tea' } as never);
   await world.backUp();
   const doc = new Y.Doc();
   onTestFinished(() => doc.destroy());
-  const provider = await connectEditor(world.lone, doc);
+  const provider = await connectEditor(world.lone, doc, isTab);
   doc.getText('text').insert(3, ' spam');
   await expect.poll(world.stored, soon).toBe('tea spam');
   return { ...world, doc, provider };
@@ -301,6 +310,17 @@ describe('a live editor that was away', () => {
     expect([await outcomeOfReturn(provider), await stored()]).toEqual([4404, 'tea spam']);
   });
 
+  it('is closed if no node of 0.6.0 has ever seen it', async () => {
+    const { doc, lone, provider, remote, restore } = await typedLiveAfterBackup();
+    provider.disconnect();
+    const unstamped = new Y.Doc();
+    Y.applyUpdate(unstamped, Buffer.from((await remote.get('a'))!.yjs, 'base64'));
+    expect(String(unstamped.getText('text'))).toBe(String(doc.getText('text')));
+    await restore();
+    const outcome = await outcomeOfReturn(providerOf(lone, { doc: unstamped }));
+    knownDefect(() => expect(outcome).toBe(4404));
+  });
+
   it('brings its keys to a database that was only switched, and stores no stamp', async () => {
     const { doc, lone, provider, remote, stored } = await typedLiveAfterBackup();
     provider.disconnect();
@@ -335,6 +355,124 @@ describe('a live editor that was away', () => {
     fresh.doc.getText('text').insert(0, 'hot ');
     expect(await outcomeOfReturn(fresh)).toBe('synced');
     await expect.poll(stored, soon).toBe('hot tea ham');
+  });
+});
+
+describe('an old tab, which shares its document with a new one', () => {
+  async function twoTabs() {
+    const world = await typedLiveAfterBackup(true);
+    world.provider.disconnect();
+    await world.restore();
+    return { ...world, fresh: await connectEditor(world.lone, new Y.Doc(), true) };
+  }
+
+  it('is closed, and so is the new one at its return', async () => {
+    const { fresh, provider, stored } = await twoTabs();
+    expect(await outcomeOfReturn(provider)).toBe(4404);
+    fresh.disconnect();
+    expect([await outcomeOfReturn(fresh), await stored()]).toEqual([4404, 'tea']);
+  });
+
+  it.each<[string, (fresh: WebsocketProvider) => void]>([
+    ['the first key that follows its words', ({ doc }) => doc.getText('text').insert('tea spam'.length, '!')],
+    [
+      'its `resyncInterval`',
+      ({ doc, ws }) => ws!.send(Uint8Array.of(messageSync, ...encode((message) => writeSyncStep1(message, doc)))),
+    ],
+  ])('gets the new one closed at %s', async (_, act) => {
+    const { fresh, provider, stored } = await twoTabs();
+    const closed = vi.fn();
+    fresh.once('closed', ({ code }) => closed(code));
+    provider.connectBc();
+    act(fresh);
+    await expect.poll(() => closed.mock.calls, soon).toEqual([[4404]]);
+    expect(await stored()).toBe('tea');
+  });
+
+  it('gets the new one closed if its words arrive in the middle of connecting', async () => {
+    const { lone, provider, stored } = await twoTabs();
+    const third = providerOf(lone, { isTab: true });
+    const closed = vi.fn();
+    third.once('closed', ({ code }) => closed(code));
+    third.connect();
+    (third.ws as unknown as EventEmitter).prependOnceListener('message', () => provider.connectBc());
+    await expect.poll(() => closed.mock.calls, soon).toEqual([[4404]]);
+    expect(await stored()).toBe('tea');
+  });
+
+  it('is closed too if a device had saved its document before the backup', async () => {
+    const { backUp, lone, person, restore, stored } = await scene();
+    const ben = await person();
+    const old = await connectEditor(lone, ben.text.doc, true);
+    ben.text.replace('tea');
+    await ben.send();
+    await expect.poll(stored, soon).toBe('tea');
+    await backUp();
+    (await connectEditor(lone, new Y.Doc())).doc.getText('text').insert(0, 'spam ');
+    await expect.poll(() => String(ben.text.shared), soon).toBe('spam tea');
+    old.disconnect();
+    await ben.device.close();
+    await restore();
+    await connectEditor(lone, new Y.Doc(), true);
+    expect([await outcomeOfReturn(old), await stored()]).toEqual([4404, 'tea']);
+  });
+
+  it('is closed too if the node has let in a tab that had left before the backup', async () => {
+    const { backUp, doc, lone, provider, restore, stored } = await typedLiveAfterBackup(true);
+    const third = await connectEditor(lone, new Y.Doc(), true);
+    third.disconnect();
+    await backUp();
+    doc.getText('text').insert(0, 'hot ');
+    await expect.poll(stored, soon).toBe('hot tea spam');
+    provider.disconnect();
+    await restore();
+    expect(await outcomeOfReturn(third)).toBe('synced');
+    const outcome = await outcomeOfReturn(provider);
+    knownDefect(() => expect(outcome).toBe(4404));
+  });
+
+  it('keeps out no new editor if an app had stored its state before the backup', async () => {
+    const { backUp, doc, lone, provider, remote, restore, stored } = await typedLiveAfterBackup();
+    provider.disconnect();
+    const yjs = Buffer.from(Y.encodeStateAsUpdate(doc)).toString('base64');
+    await remote.update('a', (page) => ({ ...page!, yjs }));
+    await backUp();
+    await restore();
+    const fresh = await connectEditor(lone, new Y.Doc());
+    fresh.disconnect();
+    fresh.doc.getText('text').insert(0, 'hot ');
+    expect(await outcomeOfReturn(fresh)).toBe('synced');
+    await expect.poll(stored, soon).toBe('hot tea spam');
+  });
+});
+
+describe('a live editor that goes to another cluster', () => {
+  it('is closed if that has a backup of its database, until an operator deletes the note of that', async () => {
+    const [{ doc, restore }, other] = [await typedLiveAfterBackup(), await scene()];
+    await restore('--replace', other.lone);
+    const provider = providerOf(other.lone, { doc });
+    expect([await outcomeOfReturn(provider), await other.stored()]).toEqual([4404, 'tea']);
+    await fetch(`${other.lone.node.url}/_users/_local/tercet-restored-from`, { method: 'DELETE' });
+    expect(await outcomeOfReturn(provider)).toBe('synced');
+    await expect.poll(other.stored, soon).toBe('tea spam');
+  });
+
+  it('goes on there if the backup has all its edits', async () => {
+    const [{ backUp, doc, provider, restore }, other] = [await typedLiveAfterBackup(), await scene()];
+    provider.disconnect();
+    await backUp();
+    await restore('--replace', other.lone);
+    const moved = await connectEditor(other.lone, doc);
+    moved.disconnect();
+    doc.getText('text').insert(0, 'hot ');
+    expect(await outcomeOfReturn(moved)).toBe('synced');
+    await expect.poll(other.stored, soon).toBe('hot tea spam');
+  });
+
+  it('brings its text into a database of the same name that is no backup of its own', async () => {
+    const [{ doc }, other] = [await typedLiveAfterBackup(), await scene()];
+    await connectEditor(other.lone, doc);
+    await expect.poll(other.stored, soon).toBe('tea spam');
   });
 });
 

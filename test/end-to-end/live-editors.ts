@@ -19,6 +19,8 @@ export interface LiveEditorOptions {
   readonly headers?: Readonly<Record<string, string>>;
   readonly connect?: boolean;
   readonly params?: Readonly<Record<string, string>>;
+  /** Exchanges states with other such editors of the same address, as the tabs of a browser do by default. */
+  readonly isTab?: boolean;
 }
 
 /** @param url of a node */
@@ -26,7 +28,7 @@ export function openEditor(
   url: string,
   database: string,
   id: string,
-  { connect = true, doc = new Doc(), headers = {}, params = {} }: LiveEditorOptions = {},
+  { connect = true, doc = new Doc(), headers = {}, isTab = false, params = {} }: LiveEditorOptions = {},
 ): LiveEditor {
   class Socket extends WebSocket {
     constructor(address: string | URL, protocols?: string[]) {
@@ -38,7 +40,7 @@ export function openEditor(
     params,
     WebSocketPolyfill: Socket as unknown as typeof globalThis.WebSocket,
     // All tests share one process, in which editors must not meet without a node.
-    disableBc: true,
+    disableBc: !isTab,
   });
   const text = doc.getText('text');
   return { doc, text, provider, read: () => text.toString(), close: () => provider.destroy() };

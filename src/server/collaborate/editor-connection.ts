@@ -4,13 +4,13 @@ import { createDecoder, readVarUint, readVarUint8Array } from 'lib0/decoding';
 import { WebSocket } from 'ws';
 import { type Awareness, applyAwarenessUpdate, removeAwarenessStates } from 'y-protocols/awareness';
 import { messageYjsSyncStep1, messageYjsSyncStep2 } from 'y-protocols/sync';
-import type { Doc } from 'yjs';
+import { type Doc, encodeStateVector } from 'yjs';
 import { limits as nodeLimits } from '../../core/config/config.ts';
 import { exceedsJsonDepth } from '../../core/document/json/nesting.ts';
 import {
   type DatabaseStamps,
   encodeDatabaseStamps,
-  isOfReplacedDatabase,
+  findStampsOfReplacedDatabases,
   splitOffDatabaseStamps,
 } from '../../core/document/text/database-stamps.ts';
 import type { YjsUpdateFragments } from '../../core/document/text/split-updates.ts';
@@ -55,7 +55,8 @@ export const editorWebSocketCloseCodes = {
 
 export const nodeLeavingWebSocketCloseReason = 'The node leaves the cluster: connect to another one.';
 export const erasedWebSocketCloseReason = 'The text or its history is erased: open the document anew.';
-const replacedReason = 'The database was restored or created again, and lacks this text: open the document anew.';
+const replacedReason =
+  'The database was restored or created again, and lacks this text: close all its editors, and open it anew.';
 
 /** An editor shows itself under one number, and gets a new one when its tab is loaded again. */
 const clientsMax = 16;
@@ -78,6 +79,8 @@ export class EditorWebSocket extends WebSocket {
 interface EditedDocument {
   readonly doc: Doc;
   readonly awareness: Awareness;
+  /** Whether some edits wait for others that the document lacks. */
+  readonly hasPendingEdits: boolean;
   hasInferredEditSince(known: Uint8Array): boolean;
   isAcrossErasure(known: Uint8Array): boolean;
   bringsErasedEdits(edits: YjsUpdateFragments, known: Uint8Array): boolean;
@@ -115,11 +118,13 @@ export class EditorConnection implements AccessChangeListener {
   readonly clients = new Set<number>();
   /** The edits that the editor had when it connected, as a state vector of Yjs. */
   #stateVector: Uint8Array | undefined;
-  /** The editor comes from a database that this one has replaced. It may stay if it brings no edits. */
-  #isOfReplacedDatabase = false;
+  /** The editor has the text of a database that this one has replaced. It may stay if it brings no edits. */
+  #replacedStamps: readonly number[] = [];
   /** The editor gets no edits of the document, because its own ones may have the same words, be erased, or undo a restore. */
   #isSyncWithheld = false;
   #hasSentSyncResponse = false;
+  /** The node waits for the editor's stamps. */
+  #isAskedForStamps = false;
   /** Ends when all messages that have arrived are read. */
   #reading = Promise.resolve();
   #unread = 0;
@@ -291,11 +296,13 @@ export class EditorConnection implements AccessChangeListener {
     this.#checkSummaryLength(stateVector);
     const { known, stamps } = splitOffDatabaseStamps(stateVector);
     this.#stateVector = known;
-    this.#isOfReplacedDatabase = isOfReplacedDatabase(stamps, this.#context.stamps);
+    this.#replacedStamps = findStampsOfReplacedDatabases(stamps, this.#context.stamps);
     // One byte is the state vector of an empty text.
     const mayNotFit = () =>
       known.length > 1 && (liveDocument.hasInferredEditSince(known) || liveDocument.isAcrossErasure(known));
-    this.#isSyncWithheld = !this.#hasSentSyncResponse && (this.#isOfReplacedDatabase || mayNotFit());
+    const isOfReplacedDatabase = this.#replacedStamps.length > 0;
+    if (isOfReplacedDatabase) this.#askForStamps();
+    this.#isSyncWithheld = isOfReplacedDatabase || (!this.#hasSentSyncResponse && mayNotFit());
     return this.#isSyncWithheld ? undefined : this.#sendSyncResponse(known);
   }
 
@@ -305,12 +312,35 @@ export class EditorConnection implements AccessChangeListener {
   }
 
   #sendSyncResponse(known: Uint8Array): Promise<void> {
-    const { liveDocument, mayStampEditors, stamps } = this.#context;
+    const { liveDocument, stamps } = this.#context;
     return liveDocument.betweenChanges(() => {
-      this.#isSyncWithheld = this.#isOfReplacedDatabase = false;
-      if (mayStampEditors()) this.send(encodeYjsUpdateMessage(encodeDatabaseStamps(stamps)));
+      this.#isSyncWithheld = false;
+      // The editor also gets the stamps that were stored with the text.
+      const stored = splitOffDatabaseStamps(encodeStateVector(liveDocument.doc)).stamps;
+      this.#sendStamps(findStampsOfReplacedDatabases(stored, stamps));
       this.send(encodeYjsSyncResponse(known, liveDocument.doc));
     }, this);
+  }
+
+  /** Also retires the editor's stamps of replaced databases. */
+  #sendStamps(stored: readonly number[] = []): void {
+    const { mayStampEditors, stamps } = this.#context;
+    const replaced = [...new Set([...this.#replacedStamps, ...stored])];
+    this.#replacedStamps = [];
+    if (mayStampEditors()) this.send(encodeYjsUpdateMessage(encodeDatabaseStamps(stamps, replaced)));
+  }
+
+  /** A provider does not pass on the edits that it gets from another tab. Later keys may follow them, and would then wait unnoticed. */
+  async #askForStampsIfPending(edits: YjsUpdateFragments): Promise<void> {
+    const { liveDocument } = this.#context;
+    if (liveDocument.hasPendingEdits && !(await liveDocument.has(edits, this))) this.#askForStamps();
+  }
+
+  #askForStamps(): void {
+    // The answer to the first request has them too.
+    if (this.#isAskedForStamps || !this.#hasSentSyncResponse) return;
+    this.send(encodeYjsSyncRequest(this.#context.liveDocument.doc));
+    this.#isAskedForStamps = true;
   }
 
   /** A list of the authors or deletions of a text is read in one go. No text within the limit has a longer one. */
@@ -345,19 +375,32 @@ export class EditorConnection implements AccessChangeListener {
 
   /** @param isSyncResponse whether the editor answers the request for everything that the document lacks */
   async #edit(update: Uint8Array, isSyncResponse: boolean): Promise<void> {
-    const { isLeaving, liveDocument } = this.#context;
+    const { isLeaving, liveDocument, stamps } = this.#context;
     // No other node would copy these edits.
     if (isLeaving()) return this.close(editorWebSocketCloseCodes.stopping, nodeLeavingWebSocketCloseReason);
     const edits = await scheduleYjsUpdateSplitJob([update], this.tenant, 'splitYjsUpdatesOfEditor');
     this.#checkSummaryLength(edits.snapshot);
+    const replaced = findStampsOfReplacedDatabases(edits.leftOut, stamps);
+    if (replaced.length > 0) this.#replacedStamps = replaced;
+    const isOfReplacedDatabase = this.#replacedStamps.length > 0;
+    if (isSyncResponse && this.#isAskedForStamps) {
+      this.#isAskedForStamps = false;
+      // Other editors send the missing edits themselves.
+      if (!isOfReplacedDatabase) return;
+    }
     // Each editor answers when it connects, also one who may only read.
-    if ((isSyncResponse || this.#mayWrite === 'unknown') && (await liveDocument.has(edits, this))) return;
-    if (this.#isOfReplacedDatabase) return this.close(editorWebSocketCloseCodes.gone, replacedReason);
+    const mayBeKnown = isSyncResponse || replaced.length > 0 || this.#mayWrite === 'unknown';
+    if (mayBeKnown && (await liveDocument.has(edits, this))) {
+      if (replaced.length > 0 && !this.#isSyncWithheld) this.#sendStamps();
+      return;
+    }
+    if (isOfReplacedDatabase) return this.close(editorWebSocketCloseCodes.gone, replacedReason);
     const known = isSyncResponse ? this.#stateVector : undefined;
     if (known !== undefined && liveDocument.bringsErasedEdits(edits, known))
       return this.close(editorWebSocketCloseCodes.gone, erasedWebSocketCloseReason);
     while (this.#mayWrite === 'unknown' && this.#isAcceptingMessages) await this.#checkWritePermission();
-    if (this.#mayWrite === 'yes') return liveDocument.edit(edits, this, known);
+    if (this.#mayWrite === 'yes')
+      return liveDocument.edit(edits, this, known).then(() => this.#askForStampsIfPending(edits));
     if (this.#unsentRefusal === undefined || isFormattingCleanupOnly(liveDocument.doc, edits)) return;
     this.send(encodeEditRefusalMessage(this.#unsentRefusal));
     this.#unsentRefusal = undefined;

@@ -11,8 +11,9 @@
 import { createEncoder, toUint8Array, writeVarUint, writeVarUint8Array } from 'lib0/encoding';
 import { writePermissionDenied } from 'y-protocols/auth';
 import { type Awareness, encodeAwarenessUpdate } from 'y-protocols/awareness';
-import { writeSyncStep1, writeSyncStep2, writeUpdate } from 'y-protocols/sync';
-import type { Doc } from 'yjs';
+import { messageYjsSyncStep1, writeSyncStep2, writeUpdate } from 'y-protocols/sync';
+import { type Doc, encodeStateVector } from 'yjs';
+import { splitOffDatabaseStamps } from '../../core/document/text/database-stamps.ts';
 
 export const yjsSyncMessageType = 0;
 export const yjsAwarenessMessageType = 1;
@@ -22,9 +23,12 @@ export const yjsAwarenessQueryType = 3;
 /** Editors send each message of presence back. So many of the largest presences fit into a message that the node takes. */
 const peopleOfMessageMax = 60;
 
-/** Asks the editor for everything that the node lacks. */
+/** Asks the editor for everything that the node lacks, and for all its stamps. */
 export function encodeYjsSyncRequest(doc: Doc): Uint8Array {
-  return encodeMessage(yjsSyncMessageType, (encoder) => writeSyncStep1(encoder, doc));
+  return encodeMessage(yjsSyncMessageType, (encoder) => {
+    writeVarUint(encoder, messageYjsSyncStep1);
+    writeVarUint8Array(encoder, splitOffDatabaseStamps(encodeStateVector(doc)).known);
+  });
 }
 
 /** @param known the state vector of the editor */

@@ -12,7 +12,7 @@ it('counts a node as open whose join overtakes its answer that the live document
   let response = (_bytes: Uint8Array) => {};
   const others = new LiveDocumentPeers({
     key,
-    stamps: () => ({ address: 1, database: 2 }),
+    stamp: () => 1,
     doc,
     awareness: new Awareness(doc),
     clock: systemClock,
@@ -34,7 +34,7 @@ it('counts a node as open whose join overtakes its answer that the live document
     onChange: () => {},
   });
   const joining = others.join();
-  await others.serve('n2', { ...key, kind: 0, onBehalfOf: '', bytes: encodeStateVector(doc), stamps: [] });
+  await others.serve('n2', { ...key, kind: 0, onBehalfOf: '', bytes: encodeStateVector(doc), stamp: 0 });
   response(liveDocumentNotOpenResponse);
   await joining;
   expect(others.open).toEqual(['n2']);

@@ -18,7 +18,6 @@ import {
   removeAwarenessStates,
 } from 'y-protocols/awareness';
 import { type Doc, decodeSnapshot, encodeSnapshot, encodeStateAsUpdate, encodeStateVector } from 'yjs';
-import type { DatabaseStamps } from '../../core/document/text/database-stamps.ts';
 import type { Clock } from '../../core/runtime/ports.ts';
 import { PeerRequestError } from '../../replication/peers/peer-link.ts';
 import type { Principal } from '../../replication/services/node-services.ts';
@@ -51,13 +50,13 @@ export interface LiveEditingPeerFrame extends LiveDocumentKey {
   /** The user who made the edit, in the form that nodes send to each other. */
   readonly onBehalfOf: string;
   readonly bytes: Uint8Array;
-  /** The stamps of the sender's database. Releases up to 0.5.0 neither send nor read them. */
-  readonly stamps: readonly number[];
+  /** The stamp of the sender's database. Releases up to 0.5.0 neither send nor read it, and have 0. */
+  readonly stamp: number;
 }
 
 export interface LiveDocumentPeersContext {
   readonly key: LiveDocumentKey;
-  readonly stamps: () => DatabaseStamps;
+  readonly stamp: () => number;
   readonly doc: Doc;
   readonly awareness: Awareness;
   readonly clock: Clock;
@@ -253,8 +252,8 @@ export class LiveDocumentPeers {
     bytes: Uint8Array,
     onBehalfOf = this.#context.author(),
   ): Promise<Uint8Array | undefined> {
-    const { limits, key, request, stamps } = this.#context;
-    const frame = encodeFrame({ ...key, kind, onBehalfOf, bytes, stamps: Object.values(stamps()) });
+    const { limits, key, request, stamp } = this.#context;
+    const frame = encodeFrame({ ...key, kind, onBehalfOf, bytes, stamp: stamp() });
     const { joins } = node;
     node.framesOut += 1;
     try {
@@ -301,14 +300,14 @@ function updatesIn(frame: Uint8Array): readonly Uint8Array[] {
   return updates;
 }
 
-function encodeFrame({ bytes, database, id, onBehalfOf, kind, stamps }: LiveEditingPeerFrame): Uint8Array {
+function encodeFrame({ bytes, database, id, onBehalfOf, kind, stamp }: LiveEditingPeerFrame): Uint8Array {
   const encoder = createEncoder();
   writeVarUint(encoder, kind);
   writeVarString(encoder, database);
   writeVarString(encoder, id);
   writeVarString(encoder, onBehalfOf);
   writeVarUint8Array(encoder, bytes);
-  for (const stamp of stamps) writeVarUint(encoder, stamp);
+  writeVarUint(encoder, stamp);
   return toUint8Array(encoder);
 }
 
@@ -320,6 +319,6 @@ export function decodeLiveEditingFrame(bytes: Uint8Array): LiveEditingPeerFrame 
     id: readVarString(decoder),
     onBehalfOf: readVarString(decoder),
     bytes: readVarUint8Array(decoder),
-    stamps: hasContent(decoder) ? [readVarUint(decoder), readVarUint(decoder)] : [],
+    stamp: hasContent(decoder) ? readVarUint(decoder) : 0,
   };
 }

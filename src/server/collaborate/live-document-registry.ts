@@ -5,11 +5,9 @@
  */
 
 import { WebSocketServer } from 'ws';
-import {
-  type DatabaseStamps,
-  databaseStampsOf,
-  isOfReplacedDatabase,
-} from '../../core/document/text/database-stamps.ts';
+import { ownFieldIfJsonObject } from '../../core/document/json/json-values.ts';
+import { parseLosslessJson } from '../../core/document/json/lossless-json.ts';
+import { areRivalDatabaseStamps, databaseStampOf } from '../../core/document/text/database-stamps.ts';
 import { failure, TercetError } from '../../core/errors/errors.ts';
 import { BackgroundTask } from '../../core/runtime/background-task.ts';
 import { sha256Digest128 } from '../../core/runtime/digest.ts';
@@ -27,10 +25,12 @@ import type {
   LiveEditingMetrics,
   LiveEditingService,
 } from '../../replication/services/live-editing.ts';
+import { restoredFromId } from '../../storage/database/backup/backed-up-locals.ts';
 import { withMergeJobsInline } from '../../storage/database/conflicts/merge-queue.ts';
 import type { Database } from '../../storage/database/database.ts';
 import type { Databases } from '../../storage/database/databases.ts';
 import { identityForInstanceStartTime } from '../../storage/database/instance-start-time.ts';
+import { readUnlessDamaged } from '../../storage/store/damaged-values.ts';
 import { watchDocumentChanges } from './document-changes.ts';
 import {
   EditorConnection,
@@ -93,7 +93,7 @@ interface OpenDatabase {
   readonly liveDocuments: Map<string, LiveDocument>;
   database: Database;
   /** Tells a replica that follows this one from another database of the same name. */
-  stamps: DatabaseStamps;
+  stamp: number;
   /** As of the last look for erased documents. */
   erasures: Erasures;
   stopWatching: () => void;
@@ -146,7 +146,8 @@ export class LiveDocumentRegistry implements LiveEditingService {
       throw failure('service_unavailable', `${liveDocument.editors.size} people edit this document already.`, {
         limit: 'liveEditorsMax',
       });
-    const { stamps } = this.#openDatabase(database.name);
+    const source = this.#stampOf(database.name, sourceClusterOf(this.#context.databases));
+    const stamps = { own: this.#openDatabase(database.name).stamp, source };
     const { head, socket } = takeOver();
     this.#sockets.handleUpgrade(request, socket, head, (webSocket) => {
       const { clock, isLeaving, mayStampEditors, onDefect } = this.#context;
@@ -171,9 +172,9 @@ export class LiveDocumentRegistry implements LiveEditingService {
     const frame = decodeLiveEditingFrame(bytes);
     const open = this.#open.get(frame.database);
     const mustStore = frame.kind === persistLiveEditsFrameKind && this.#context.databases.has(frame.database);
-    const stamps = mustStore ? this.#stampsOf(frame.database) : open?.stamps;
+    const stamp = mustStore ? this.#stampOf(frame.database) : open?.stamp;
     // One of the two nodes may not have heard yet that the database was replaced.
-    if (stamps === undefined || isOfReplacedDatabase(frame.stamps, stamps)) return liveDocumentNotOpenResponse;
+    if (stamp === undefined || areRivalDatabaseStamps(frame.stamp, stamp)) return liveDocumentNotOpenResponse;
     if (mustStore) return this.#storeFor(from, frame);
     return open?.liveDocuments.get(frame.id)?.serve(from, frame) ?? liveDocumentNotOpenResponse;
   }
@@ -244,7 +245,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
     const liveDocument = new LiveDocument({
       ...context,
       database: () => open.database,
-      stamps: () => open.stamps,
+      stamp: () => open.stamp,
       id,
       limits: this.#limits,
       opener,
@@ -284,7 +285,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
     const open = {
       liveDocuments,
       database,
-      stamps: this.#stampsOf(name),
+      stamp: this.#stampOf(name),
       erasures: erasuresOf(database),
       stopWatching: this.#watch(database, liveDocuments),
     };
@@ -310,12 +311,12 @@ export class LiveDocumentRegistry implements LiveEditingService {
     const database = databases.has(name) ? databases.get(name) : undefined;
     const isSame =
       database !== undefined &&
-      (this.#stampsOf(name).database === open.stamps.database || database.incarnation === open.database.incarnation);
+      (this.#stampOf(name) === open.stamp || database.incarnation === open.database.incarnation);
     if (!isSame) {
       this.#dropAsGone(open.liveDocuments);
       return;
     }
-    open.stamps = this.#stampsOf(name);
+    open.stamp = this.#stampOf(name);
     if (database !== open.database) this.#move(open, database);
     // This node may be no owner of the database that follows the switch.
     if (database.gate.isClosed)
@@ -349,15 +350,15 @@ export class LiveDocumentRegistry implements LiveEditingService {
           this.#drop(liveDocument, editorWebSocketCloseCodes.gone, erasedWebSocketCloseReason);
   }
 
-  /** They follow from the identity with which the database was created. It stays through switches and forced memberships. */
-  #stampsOf(name: string): DatabaseStamps {
-    const { clusterUuid, databases, node } = this.#context;
+  /** It follows from the identity with which the database was created. It stays through switches and forced memberships. */
+  #stampOf(name: string, clusterUuid = this.#context.clusterUuid): number {
+    const { databases, node } = this.#context;
     const replication = databases.replication(name);
     const identity = 'identity' in replication ? replication.identity : databases.get(name).incarnation;
     const origin = identityForInstanceStartTime(identity, replication).split('.', 1)[0]!;
     // A node-local database has another origin on each node, and none of them has replaced another.
     const place = replication.reference === undefined ? `${clusterUuid}/${node}` : clusterUuid;
-    return databaseStampsOf({ place, name, origin }, sha256Digest128);
+    return databaseStampOf({ place, name, origin }, sha256Digest128);
   }
 
   #dropAsGone(liveDocuments: OpenDatabase['liveDocuments']): void {
@@ -385,6 +386,12 @@ export class LiveDocumentRegistry implements LiveEditingService {
     const fields = { database: database.name, id, err: error };
     this.#context.log.warn(fields, 'a document of live editing could not be stored; the node tries again');
   }
+}
+
+function sourceClusterOf(databases: Databases): string | undefined {
+  const note = databases.has('_users') && readUnlessDamaged(() => databases.get('_users').readLocal(restoredFromId));
+  const cluster = note && ownFieldIfJsonObject(parseLosslessJson(note.body), 'cluster');
+  return typeof cluster === 'string' ? cluster : undefined;
 }
 
 function erasuresOf(database: Database): Erasures {

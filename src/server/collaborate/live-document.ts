@@ -79,7 +79,7 @@ const transientStatuses: ReadonlySet<number> = new Set([404, 409, 429]);
 
 export interface LiveDocumentContext
   extends LiveDocumentStorageContext,
-    Pick<LiveDocumentPeersContext, 'clock' | 'onDefect' | 'peers' | 'request' | 'stamps'> {
+    Pick<LiveDocumentPeersContext, 'clock' | 'onDefect' | 'peers' | 'request' | 'stamp'> {
   readonly node: string;
   /** The user who has opened the live document. Undefined when another node has asked for it. */
   readonly opener: Tenant | undefined;
@@ -206,6 +206,10 @@ export class LiveDocument {
   /** Whether the live document can be dropped at once, to free the memory that this user pays for. */
   isEvictableFor(user: Tenant): boolean {
     return this.#isLoaded && this.isIdle && this.#context.memory.isPaidBy(user);
+  }
+
+  get hasPendingEdits(): boolean {
+    return this.#text.hasPendingEdits;
   }
 
   get hasUnstored(): boolean {

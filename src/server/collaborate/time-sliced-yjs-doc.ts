@@ -131,6 +131,10 @@ export class TimeSlicedYjsDoc {
     return pieces;
   }
 
+  get hasPendingEdits(): boolean {
+    return this.#pending.size > 0;
+  }
+
   /** At least the size of the state. */
   get bytes(): number {
     return this.#bytes + this.#pendingBytes;

@@ -1,64 +1,82 @@
 /**
- * Lets a node recognise a live editor whose database was replaced while the editor was away, as by `tercet restore --replace`. Its
- * edits look like those that a lagging replica lacks, and the protocol has no field for a database. So the node writes two stamps
- * into the editor's Yjs document: one for the address, and one for the database that is there. Each has an author of its own, so
- * the state vector names them.
+ * Lets a node recognise a live editor with the text of a database that was replaced, as by `tercet restore --replace`. Its edits look
+ * like those that a lagging replica lacks, and the protocol has no field for a database. So the node writes a stamp into each editor's
+ * Yjs document. The stamp then goes wherever that state goes, as into the other tabs of a browser.
  *
- *     the editor has                  it comes from
- *     both stamps                     this database
- *     only the stamp of the address   a database that this one has replaced
- *     no stamp of the address         nowhere, or another cluster, which may replicate with this one
+ * The number of a stamp's author has two parts: the address of the database, and its origin. So a state vector tells both.
  *
- * A stamp is no edit, and a node takes none from an editor. A stored state has some if a device has saved the editor's document.
+ *     the stamp has                                       its text comes from
+ *     this address and this origin                        this database
+ *     this address and another origin                     a database that this one has replaced
+ *     this name in the cluster of a restored backup       the same, in another cluster
+ *     any other address                                   a database that may replicate with this one, or from which an app copies
+ *
+ * If an editor has no edits that this database lacks, the node retires the stamps of replaced ones, by a second entry of their authors.
+ * A stamp is no edit, so neither a node nor `SharedText` stores one. An app or a device of 0.5.0 may do so.
  */
 
 import { Doc, decodeStateVector, encodeStateAsUpdate, encodeStateVector } from 'yjs';
 import type { DigestFunction } from '../graph/revision.ts';
-import { findUnusedYjsClientId, yjsAuthorCategoryOf } from './yjs-snapshots.ts';
 
 const stampsName = 'tercet:databases';
-
-/** The numbers of the two authors. */
-export interface DatabaseStamps {
-  readonly address: number;
-  readonly database: number;
-}
+/** The two parts fill the 52 bits below the highest one of a safe integer. */
+const [addressDigits, originDigits] = [6, 7];
+const firstStamp = 2 ** 52;
+/** Each one takes a transaction, and an editor may make up any number. */
+const retiredAtOnceMax = 16;
 
 /** The place is a cluster or a node. The origin differs for each database that has had the name there. */
-export function databaseStampsOf(
+export function databaseStampOf(
   { name, origin, place }: Readonly<Record<'name' | 'origin' | 'place', string>>,
   digest: DigestFunction,
-): DatabaseStamps {
-  const authorOf = (...parts: readonly string[]) =>
-    findUnusedYjsClientId(new Doc(), digest(new TextEncoder().encode(parts.join())), 'stamp');
-  return { address: authorOf(place, name), database: authorOf(origin) };
+): number {
+  const digitsOf = (text: string, length: number) => digest(new TextEncoder().encode(text)).slice(0, length);
+  return firstStamp + Number.parseInt(digitsOf(`${place},${name}`, addressDigits) + digitsOf(origin, originDigits), 16);
 }
 
-export function encodeDatabaseStamps({ address, database }: DatabaseStamps): Uint8Array {
+export function isDatabaseStamp(author: number): boolean {
+  return author >= firstStamp;
+}
+
+/** Whether the stamps are of two databases that have had one address. */
+export function areRivalDatabaseStamps(one: number, other: number): boolean {
+  const addressOf = (stamp: number) => Math.floor(stamp / 16 ** originDigits);
+  return one !== other && addressOf(one) === addressOf(other);
+}
+
+export interface DatabaseStamps {
+  readonly own: number;
+  /** Has the database's address in the other cluster whose backup was restored, or else the own one. */
+  readonly source: number;
+}
+
+/** Leaves out the retired ones. @param clocks a state vector */
+export function findStampsOfReplacedDatabases(
+  clocks: ReadonlyMap<number, number>,
+  { own, source }: DatabaseStamps,
+): readonly number[] {
+  const isReplaced = (stamp: number) => areRivalDatabaseStamps(stamp, own) || areRivalDatabaseStamps(stamp, source);
+  return [...clocks].flatMap(([author, clock]) => (clock === 1 && isReplaced(author) ? author : []));
+}
+
+/** An update that gives an editor the stamp of this database, and retires those of replaced ones. */
+export function encodeDatabaseStamps({ own }: DatabaseStamps, replaced: readonly number[]): Uint8Array {
   const doc = new Doc();
-  for (const author of [address, database]) {
+  for (const author of [own, ...replaced.slice(0, retiredAtOnceMax)]) {
     doc.clientID = author;
     doc.getMap(stampsName).set(String(author), true);
+    if (author !== own) doc.getMap(stampsName).set(`${author} retired`, true);
   }
   return encodeStateAsUpdate(doc);
 }
 
-/** @param authors those of an editor's state vector, or the stamps of another node */
-export function isOfReplacedDatabase(authors: readonly number[], { address, database }: DatabaseStamps): boolean {
-  return authors.includes(address) && !authors.includes(database);
-}
-
-export function isDatabaseStamp(author: number): boolean {
-  return yjsAuthorCategoryOf(author) === 'stamp';
-}
-
-/** Takes the stamps out of an editor's state vector, because two texts that share only these have nothing in common. */
+/** Takes the stamps out of a state vector, because two texts that share only these have nothing in common. */
 export function splitOffDatabaseStamps(stateVector: Uint8Array): {
   readonly known: Uint8Array;
-  readonly stamps: readonly number[];
+  readonly stamps: Map<number, number>;
 } {
   const clocks = decodeStateVector(stateVector);
-  const stamps = [...clocks.keys()].filter(isDatabaseStamp);
-  for (const author of stamps) clocks.delete(author);
+  const stamps = new Map([...clocks].filter(([author]) => isDatabaseStamp(author)));
+  for (const author of stamps.keys()) clocks.delete(author);
   return { known: encodeStateVector(clocks), stamps };
 }

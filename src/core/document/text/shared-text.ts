@@ -117,9 +117,10 @@ export function mergeYjsDocInto(doc: Doc, from: Doc): void {
 /**
  * The fields of a body that store a text. `yjs` has the state in Base64, in the first encoding of Yjs: in the shorter second one, a few
  * bytes can stand for billions of edits.
+ * @param leftOut a state vector
  */
-export function yjsDocToBodyFields(doc: Doc): { readonly text: string; readonly yjs: string } {
-  return { text: textFieldOfYjsDoc(doc), yjs: toBase64(encodeStateAsUpdate(doc)) };
+export function yjsDocToBodyFields(doc: Doc, leftOut?: Uint8Array): { readonly text: string; readonly yjs: string } {
+  return { text: textFieldOfYjsDoc(doc), yjs: toBase64(encodeStateAsUpdate(doc, leftOut)) };
 }
 
 export interface CrdtStateOptions {

@@ -48,6 +48,8 @@ export interface YjsUpdateFragments {
   /** A snapshot that a text includes if it has all these edits. */
   readonly snapshot: Uint8Array;
   readonly provenance: TextEditProvenance;
+  /** The state vector of the authors whose pieces were left out. */
+  readonly leftOut: ReadonlyMap<number, number>;
 }
 
 /** Undefined when some of the bytes are no edits. */
@@ -76,9 +78,11 @@ export function* iterateYjsUpdateFragments({ steps }: YjsUpdateFragments): Gener
 
 function split(encoded: readonly Uint8Array[], isLeftOut: (author: number) => boolean): YjsUpdateFragments {
   const updates = encoded.map((update) => decodeUpdate(update));
-  const pieces = updates
-    .flatMap(({ structs }) => structs)
-    .filter((piece) => !(piece instanceof Skip || isLeftOut(piece.id.client)));
+  const all = updates.flatMap(({ structs }) => structs).filter((piece) => !(piece instanceof Skip));
+  const pieces = all.filter(({ id }) => !isLeftOut(id.client));
+  const leftOut = new Map(
+    all.flatMap(({ id, length }) => (isLeftOut(id.client) ? [[id.client, id.clock + length]] : [])),
+  );
   const deletions = mergeDeleteSets(updates.map(({ ds }) => ds));
   for (const author of deletions.clients.keys()) if (isLeftOut(author)) deletions.clients.delete(author);
   const clocks = new Map<number, number>();
@@ -108,7 +112,7 @@ function split(encoded: readonly Uint8Array[], isLeftOut: (author: number) => bo
   const snapshot = encodeSnapshot(createSnapshot(deletions, clocks));
   const bytes = encoded.reduce((sum, { length }) => sum + length, 0);
   const provenance = readTextEditProvenance(pieces.filter((piece) => piece instanceof Item));
-  return { steps: toUint8Array(steps), bytes, pieces: count, snapshot, provenance };
+  return { steps: toUint8Array(steps), bytes, pieces: count, snapshot, provenance, leftOut };
 }
 
 function* inOrder(pieces: readonly AbstractStruct[]): Generator<AbstractStruct> {

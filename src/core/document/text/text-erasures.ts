@@ -11,6 +11,7 @@
 
 import { createDeleteSet, type Doc, getState, Item, iterateDeletedStructs, type Snapshot, snapshot, tryGc } from 'yjs';
 import type { DigestFunction } from '../graph/revision.ts';
+import { isDatabaseStamp } from './database-stamps.ts';
 import { writeYjsTextMetadata } from './text-provenance.ts';
 import { yjsAuthorCategoryOf } from './yjs-snapshots.ts';
 
@@ -52,7 +53,7 @@ export function deleteYjsEditsBeyond(doc: Doc, kept: Doc): Snapshot['ds'] {
   const ranges = createDeleteSet();
   for (const [client, end] of snapshot(doc).sv) {
     const clock = getState(kept.store, client);
-    if (clock < end) ranges.clients.set(client, [{ clock, len: end - clock }]);
+    if (clock < end && !isDatabaseStamp(client)) ranges.clients.set(client, [{ clock, len: end - clock }]);
   }
   doc.transact((transaction) =>
     iterateDeletedStructs(transaction, ranges, (piece) => piece instanceof Item && piece.delete(transaction)),

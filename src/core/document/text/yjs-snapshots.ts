@@ -8,9 +8,10 @@ import { createDeleteSet, createSnapshot, type Doc, mergeDeleteSets, type Snapsh
 const hexDigitsOfClient = 8;
 /**
  * An author's number tells its kind, and orders the edits at one position. Editors, inferred edits and metadata use the
- * first range. A writer has sent a whole plain text. text-erasures.ts and database-stamps.ts explain the last three kinds.
+ * first range. A writer has sent a whole plain text. text-erasures.ts explains the last two kinds,
+ * and database-stamps.ts the numbers above them.
  */
-const authorKinds = ['editor', 'writer', 'separator', 'erasure', 'deletion', 'stamp'] as const;
+const authorKinds = ['editor', 'writer', 'separator', 'erasure', 'deletion'] as const;
 export const yjsClientIdRangeSize = 2 ** 32;
 
 export type YjsAuthorCategory = (typeof authorKinds)[number];

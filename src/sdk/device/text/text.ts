@@ -15,6 +15,7 @@
 import { applyUpdate, type Doc, encodeStateAsUpdate, encodeStateVector, Item, snapshot, type Transaction } from 'yjs';
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import { type ConcurrentLineEdit, listConcurrentLineEdits } from '../../../core/document/text/concurrent-line-edits.ts';
+import { splitOffDatabaseStamps } from '../../../core/document/text/database-stamps.ts';
 import { normalizeLineEndings, reconcileEditorText } from '../../../core/document/text/editor-text.ts';
 import {
   disableTextHistory,
@@ -241,8 +242,11 @@ export class SharedText {
   }
 
   #store(): void {
-    const body = yjsDocToBodyFields(withoutUnwantedHistory(this.doc));
+    // In a backup, the stamps that a provider has brought would make new editors look like old ones.
+    const { stamps } = splitOffDatabaseStamps(encodeStateVector(this.doc));
+    const body = yjsDocToBodyFields(withoutUnwantedHistory(this.doc), encodeStateVector(stamps));
     this.#stored = { body, state: snapshot(this.doc) };
+    for (const stamp of stamps.keys()) this.#stored.state.sv.delete(stamp);
     this.#richText.onStored();
     this.#isRewound = false;
     this.#draft.change(body);

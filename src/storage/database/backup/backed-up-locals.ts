@@ -7,6 +7,8 @@ import { unfinishedRestoreIdPrefix } from '../unfinished-restores.ts';
 
 /** The lists of revisions that restores have written; see tools/backup/restore/older-states.ts. */
 export const restoredRevisionsIdPrefix = '_local/tercet-restored-';
+/** In `_users`, names the other cluster whose backup has filled a database; see core/document/text/database-stamps.ts. */
+export const restoredFromId = `${restoredRevisionsIdPrefix}from`;
 
 export function isLocalDocumentBackedUp(database: string, { body, id }: LocalDocument): boolean {
   const isOfCluster = database === '_users' && (id === bucketRecordDocumentId || id === releaseRecordDocumentId);

@@ -48,6 +48,8 @@ interface DatabaseRestoreOptions extends RestoreOptions {
   readonly name: string;
   readonly settings: BackupDatabaseHeader;
   readonly backupTimeMs: number;
+  /** The uuid of the backup's cluster. */
+  readonly cluster: string | undefined;
   readonly journal: RestoreJournal;
   readonly guard: RestoreDamageGuard;
 }
@@ -87,11 +89,11 @@ export class DatabaseRestorer {
   }
 
   static async begin(node: RunningNodeClient, options: DatabaseRestoreOptions): Promise<DatabaseRestorer> {
-    return new DatabaseRestorer(
-      node,
-      options,
-      await (options.isDryRun ? previewDatabase : prepareDatabase)(node, options),
-    );
+    const { cluster, ids, isDryRun, journal, name, settings } = options;
+    const prepared = await (isDryRun ? previewDatabase : prepareDatabase)(node, options);
+    const takesPlace = !prepared.isInUse && ids === undefined && name === settings.database;
+    if (takesPlace && !isDryRun) await journal.recordSource(cluster);
+    return new DatabaseRestorer(node, options, prepared);
   }
 
   async addLine(line: BackupLine): Promise<void> {

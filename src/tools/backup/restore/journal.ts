@@ -7,6 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { forEachConcurrently } from '../../../core/runtime/bounded-concurrency.ts';
 import { documentUrlPath } from '../../../sdk/client/requests/url-paths.ts';
 import { restoreReplacementsDocumentId } from '../../../server/sharing/restore-replacements.ts';
+import { restoredFromId } from '../../../storage/database/backup/backed-up-locals.ts';
 import { templatesDatabaseName } from '../../../storage/database/databases.ts';
 import type { SecurityObject } from '../../../storage/database/model.ts';
 import { unfinishedRestoreIdPrefix, unfinishedRestoreIdRange } from '../../../storage/database/unfinished-restores.ts';
@@ -45,6 +46,7 @@ export class RestoreJournal {
   readonly #earlier: ReadonlyMap<string, JournalRecord>;
   #run: PointRestoreRun | undefined;
   #replacementWrites: Promise<unknown> = Promise.resolve();
+  #sourceWrite: Promise<unknown> | undefined;
 
   private constructor(node: RunningNodeClient, earlier: ReadonlyMap<string, JournalRecord>) {
     this.#node = node;
@@ -119,6 +121,17 @@ export class RestoreJournal {
 
   end(database: string): Promise<void> {
     return this.#send('DELETE', database);
+  }
+
+  /** If the backup is of another cluster, this one takes its place, and that cluster's live editors must not bring their later texts. */
+  async recordSource(cluster: string | undefined): Promise<void> {
+    const write = async () => {
+      const { uuid } = await requestJsonWithRetry<{ readonly uuid: string }>(this.#node, 'GET', '/');
+      if (cluster === undefined || cluster === uuid) return;
+      await ignoreNotFound(requestJsonWithRetry(this.#node, 'PUT', `/_users/${restoredFromId}`, { cluster }));
+    };
+    this.#sourceWrite ??= write();
+    await this.#sourceWrite;
   }
 
   /** Lists a shared database as being replaced, with its rights; undefined ends that. See sharing/restore-replacements.ts. */

@@ -59,7 +59,8 @@ export async function restoreBackup(
       ? await chooseOverwriteTargets(node, backup, journal, options)
       : { restored: backup.names, overwritten: [], compared: [], unseen: [] };
   const guard = new RestoreDamageGuard(backup.damage, 'none');
-  const context = { file, guard, node, report, journal, options, backupTimeMs: Date.parse(backup.header.made_at) };
+  const { cluster, made_at: madeAt } = backup.header;
+  const context = { file, guard, node, report, journal, options, cluster, backupTimeMs: Date.parse(madeAt) };
   await refuseNeededDamage(backup.damage, { restored, overwritten }, context);
   if (overwritten.length > 0 || (overwrites && ids !== undefined)) {
     progress.print(options.undoAdvice);
@@ -129,6 +130,7 @@ function restoreUserTemplate(context: RestoreContext): Promise<void> {
 interface RestoreContext {
   readonly file: RereadableBackupFile;
   readonly backupTimeMs: number;
+  readonly cluster: string | undefined;
   readonly guard: RestoreDamageGuard;
   readonly node: RunningNodeClient;
   readonly report: Pick<RestoreListener, 'add'>;
@@ -137,12 +139,12 @@ interface RestoreContext {
 }
 
 function restoreDatabases(names: readonly string[], context: RestoreContext): Promise<void> {
-  const { backupTimeMs, file, guard, journal, node, options, report } = context;
+  const { backupTimeMs, cluster, file, guard, journal, node, options, report } = context;
   // Whole databases are set back by overwriteDatabases alone.
   const overwrites = options.overwrites && options.database !== undefined && options.ids !== undefined;
   return forEachDatabaseInBackup(file, names, async (settings) => {
     const name = options.as ?? settings.database;
-    const given = { ...options, overwrites, name, guard, journal, settings, backupTimeMs };
+    const given = { ...options, overwrites, name, guard, journal, settings, backupTimeMs, cluster };
     const database = await DatabaseRestorer.begin(node, given);
     return { addLine: (line) => database.addLine(line), end: async () => report.add(await database.end()) };
   });
