@@ -27,6 +27,7 @@ export class ReplicatingPhone {
   readonly #random: SeededRandom;
   #content = emptyContent;
   #isSyncing = false;
+  #syncs = 0;
 
   constructor(name: string, world: SimulatedWorld) {
     this.name = name;
@@ -36,6 +37,11 @@ export class ReplicatingPhone {
 
   get content(): SimulatedReplicaContent {
     return this.#content;
+  }
+
+  /** The number of syncs that have ended. */
+  get syncs(): number {
+    return this.#syncs;
   }
 
   edit(edit: SimulatedEdit): ToldRevision | undefined {
@@ -51,6 +57,7 @@ export class ReplicatingPhone {
     this.#copy({ from: region, to: this.name }, node, this.ask, () =>
       this.#copy({ from: this.name, to: region }, this.ask, node, () => {
         this.#isSyncing = false;
+        this.#syncs += 1;
         done();
       }),
     );

@@ -133,12 +133,16 @@ function runUntilIdle(world: SimulatedWorld, regions: SimulatedRegions): boolean
   world.runUntil(world.now() + microsecondsOf(2_000));
   let before = '';
   let since = world.now();
+  let syncsThen: readonly number[] = [];
   while (world.now() < end) {
     world.runUntil(world.now() + microsecondsOf(250));
     const present = [...regions.nodes, ...regions.phones].map(({ content }) => content.sequence).join(' ');
-    if (present !== before) since = world.now();
+    const syncs = regions.phones.map((phone) => phone.syncs);
+    if (present !== before) [since, syncsThen] = [world.now(), syncs];
     before = present;
-    if (world.now() - since >= microsecondsOf(calmSeconds * 1_000)) return true;
+    // A sync that began during a cut may hang for longer than the calm lasts, so each phone must also end its next one.
+    const havePhonesSynced = syncs.every((count, at) => count >= syncsThen[at]! + 2);
+    if (havePhonesSynced && world.now() - since >= microsecondsOf(calmSeconds * 1_000)) return true;
   }
   return false;
 }
