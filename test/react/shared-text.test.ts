@@ -36,6 +36,16 @@ it.each(['visible', 'hidden'])(
   },
 );
 
+it('takes a name in place of a function that gives it', async () => {
+  const { page } = await scene({});
+  await page.evaluate(`page.probe({ open: (hooks) => hooks.useSharedText(db(), 'a', { author: 'Anna' }) })`);
+  await shown(page, 'page.latest.open.text?.shared.length').toBe(0);
+  await page.evaluate(`page.latest.open.text.replace('tea')`);
+  expect(await page.evaluate('page.latest.open.text.changes({ since: 0, version: 1 })')).toMatchObject([
+    { by: 'Anna' },
+  ]);
+});
+
 it('opens a new text when a dismissed edit had deleted a shape', async () => {
   const doc = new Doc();
   doc.getMap('shapes').set('circle', 1);

@@ -36,7 +36,10 @@ export function useSharedText<Body extends object>(
     const held = id === undefined ? undefined : heldDraftOf(database, id);
     const textOptions = {
       ...options,
-      author: () => latest.current.author?.() ?? (database as DataSource).user ?? '',
+      author() {
+        const { author } = latest.current;
+        return (typeof author === 'string' ? author : author?.()) ?? (database as DataSource).user ?? '';
+      },
       onVersion: () => latest.current.onVersion?.(),
       onOutdated() {
         shown = {};

@@ -54,6 +54,12 @@ it('takes the edits of a person without a name', () => {
   expect([draft.value?.text, text.versions().length]).toEqual(['tea!', 2]);
 });
 
+it('takes a name in place of a function that gives it', () => {
+  const text = new SharedText(open('Ben').draft, { author: 'Anna' as never });
+  text.shared.insert(0, 'tea');
+  expect(text.changes({ since: 0, version: 1 })).toMatchObject([{ by: 'Anna', text: 'tea' }]);
+});
+
 it('follows a writer of plain text without doubling a word', () => {
   const ann = open('Ann', { text: 'milk' });
   for (const text of ['milk, eggs', 'milk, eggs, ham', 'ham']) {

@@ -97,7 +97,7 @@ export interface TextDraft {
 }
 
 export interface TextOptions {
-  /** The name under which the history shows this person's edits. Without it, they have an empty name. */
+  /** The name under which the history shows this person's edits. Without it, they have an empty name. JavaScript may pass a string. */
   readonly author: () => string;
   /** Called at the person's first edit, and about once a minute while they go on. */
   readonly onVersion?: () => void;
@@ -137,7 +137,7 @@ export class SharedText {
   ) {
     this.#draft = draft;
     this.#onOutdated = onOutdated;
-    const authorship = new TextAuthorshipRecorder(this.doc, author);
+    const authorship = new TextAuthorshipRecorder(this.doc, typeof author === 'string' ? () => author : author);
     let isEdited = false;
     let isNewVersion = false;
     this.shared.observe((_, { local }) => {
