@@ -617,12 +617,13 @@ export class Database {
 
   /** Whether the resolver is `merge` or `text`. */
   get mergesFields(): boolean {
-    return this.#policySelector.needsFieldVersions;
+    const rule = this.#policySelector.chosen?.rule;
+    return rule === 'merge' || rule === 'text';
   }
 
   /** Whether a rule merges the conflicts, so that revisions have field versions; see storage/stored-field-versions.ts. */
   get keepsFieldVersions(): boolean {
-    return this.#policySelector.needsFieldVersions || this.#counters.hasMarks === true;
+    return this.mergesFields || this.#counters.hasMarks === true;
   }
 
   /** Whether a rule resolves conflicts between replicas, so that old merged branches are forgotten. */

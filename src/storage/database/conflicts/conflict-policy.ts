@@ -108,12 +108,6 @@ export class ConflictPolicyChooser {
     return this.#isSingleLeader;
   }
 
-  /** Whether the rule compares the version vectors of fields, so that revisions need them; see storage/stored-field-versions.ts. */
-  get needsFieldVersions(): boolean {
-    const rule = this.chosen?.rule;
-    return rule === 'merge' || rule === 'text';
-  }
-
   /** Stamps make the entries of a single-leader database's log longer, and only its rule needs them. */
   get needsStamps(): boolean {
     return !this.#isSingleLeader || this.chosen !== undefined;
