@@ -111,32 +111,30 @@ export class DeviceQuerySearch<Body> {
       (await runInPageTimeSlices(this.#collect(table, rows, [{ from: 0, to: rows.length, direction: 0 }])))!;
     if (plan.kind === 'ids') return readAll(plan.ids.flatMap((id) => table.row(id) ?? []));
     // A query for all documents has to sort them anyway, so it waits for its index.
-    const unbuilt: DeviceQueryIndex[] | undefined = this.#hasSelector || this.#count < size ? [] : undefined;
-    let located = await this.#locate(table, plan.narrow, unbuilt);
+    const waitsForIndex = !this.#hasSelector && this.#count >= size;
+    const unbuilt: DeviceQueryIndex[] = [];
+    const locate = (read: DeviceIndexRead) => {
+      const index = table.indexForQuery(read.equal, read.others);
+      if (index && (index.isBuilt || waitsForIndex)) return this.#locate(index, read);
+      if (index) unbuilt.push(index);
+      return undefined;
+    };
+    let located = await locate(plan.narrow);
     const unordered = located ? lengthOf(located[1].filter(({ direction }) => direction === 0)) : 0;
     // In the order of the query, about one of `size / unordered` rows matches.
     if (plan.ordered && unordered > 2 * fewRows && (this.#count * size) / unordered < unordered)
-      located = (await this.#locate(table, plan.ordered, unbuilt)) ?? located;
+      located = (await locate(plan.ordered)) ?? located;
     const found = located && (await runInPageTimeSlices(this.#collect(table, ...located, size / scanSpeedup)));
     const rows = found ?? (await readAll(await table.index([], []).rows()));
-    for (const index of unbuilt ?? []) table.buildInBackground(index);
+    for (const index of unbuilt) table.buildInBackground(index);
     return rows;
   }
 
-  /** Undefined if the table has no capacity for the index, or has not built it. Such an index is added to `unbuilt`, or is built if that is missing. */
   async #locate(
-    table: DeviceQueryTable,
-    read: DeviceIndexRead,
-    unbuilt: DeviceQueryIndex[] | undefined,
-  ): Promise<readonly [Rows, readonly Span[]] | undefined> {
-    const { equal, isReversed, others, rangesOf } = read;
+    index: DeviceQueryIndex,
+    { isReversed, rangesOf }: DeviceIndexRead,
+  ): Promise<readonly [Rows, readonly Span[]]> {
     const { isOnEarlierPage } = this.#query;
-    const index = table.indexForQuery(equal, others);
-    if (!index) return undefined;
-    if (unbuilt && !index.isBuilt) {
-      unbuilt.push(index);
-      return undefined;
-    }
     const rows = await index.rows();
     const spanOf = ({ high, isOrdered, low }: DeviceIndexRange): Span => {
       const from = partitionPoint(rows, ({ fields }) => compareWithDeviceSortKey(index.fields, fields, low) < 0);
