@@ -14,8 +14,16 @@ import { LoneNode } from '../device/lone-node.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
 import { sizeOfRun } from '../runner/cases.ts';
 import { knownDefect } from '../support/known-defect.ts';
-import { blocksOf, element, paragraph } from '../support/rich-texts.ts';
-import { blockCommands, deleting, editInTiptap, linesShownBy, pressEnter, typing } from '../support/tiptap.ts';
+import { blocksOf, element, paragraph, textOfBlock } from '../support/rich-texts.ts';
+import {
+  blockCommands,
+  deleting,
+  editInTiptap,
+  linesShownBy,
+  pressEnter,
+  toggling,
+  typing,
+} from '../support/tiptap.ts';
 import { closeAll, open, openTwo } from './live-world.ts';
 import { clashesIn, mergeOf, openText, RichTextStory, wordsIn } from './rich-text-story.ts';
 
@@ -38,7 +46,7 @@ function typeKeys({ doc }: Editor, column: number, keys: string): void {
 }
 
 const addHam = (editor: Editor) => typeKeys(editor, 7, ' and ham');
-const picture = [['', '<image alt="a cup" src="tea.png">']];
+const picture = [['', '<image alt="a cup" src="tea.png" width=80>']];
 
 function addImage({ doc }: Editor, src = 'tea.png'): XmlElement {
   const image = element('image');
@@ -55,6 +63,82 @@ function apart() {
   const ann = writePlan(openText('Ann'));
   const before = ann.draft.value!;
   return { ann, before, ben: openText('Ben', before) };
+}
+
+const blockAt = ({ doc }: Editor, at: number) => blocksOf(doc).get(at) as XmlElement;
+const bold = ({ doc }: Editor, column: number, length: number) =>
+  editInTiptap(doc, [1, column], toggling('bold', length));
+const link = ({ doc }: Editor, column: number, href: string) =>
+  editInTiptap(doc, [1, column], toggling('link', 3, { href }));
+const linkTag = (href: string) => `<link href="${href}" rel="noopener noreferrer nofollow" target="_blank">`;
+const setAttribute = (editor: Editor, name: string, value: unknown) =>
+  blockAt(editor, 1).setAttribute(name, value as string);
+const tick = (editor: Editor, checked = true) => setAttribute(editor, 'checked', checked);
+
+function makeTask(editor: Editor): void {
+  blocksOf(editor.doc).delete(1);
+  blocksOf(editor.doc).push([element('taskItem', paragraph('Buy tea'))]);
+  tick(editor, false);
+}
+
+interface Act {
+  /** What both people have seen. */
+  readonly before?: (editor: Editor) => void;
+  /** Ben does this, while Ann replaces the block. */
+  readonly act: (editor: Editor) => void;
+  readonly lost: readonly string[];
+}
+
+const acts = Object.entries<Act>({
+  'a rule': { act: (ben) => blockAt(ben, 1).push([element('horizontalRule')]), lost: ['<horizontalRule>'] },
+  'two line breaks': {
+    act: (ben) => blockAt(ben, 1).push([element('hardBreak'), element('hardBreak')]),
+    lost: ['<hardBreak>', '<hardBreak>'],
+  },
+  'a mention without strings': {
+    act(ben) {
+      const mention = element('mention');
+      for (const [name, value] of Object.entries({ id: 7, of: { team: 2n } }))
+        mention.setAttribute(name, value as never);
+      blockAt(ben, 1).push([mention]);
+    },
+    lost: ['<mention id=7 of={"team":"2"}>'],
+  },
+  'a format': { act: (ben) => bold(ben, 4, 3), lost: ['<bold>tea'] },
+  'a longer format': { before: (ann) => bold(ann, 0, 3), act: (ben) => bold(ben, 0, 7), lost: ['<bold>Buy tea'] },
+  'a shorter format': { before: (ann) => bold(ann, 0, 7), act: (ben) => bold(ben, 0, 4), lost: ['<bold>tea'] },
+  'a link': { act: (ben) => link(ben, 4, '/tea'), lost: [`${linkTag('/tea')}tea`] },
+  'a link among new words': {
+    act(ben) {
+      addHam(ben);
+      link(ben, 8, '/and');
+    },
+    lost: [`${linkTag('/and')}and`, 'and ham'],
+  },
+  'a tick': { before: makeTask, act: tick, lost: ['<taskItem checked=true>Buy tea'] },
+  'an attribute that was removed and is set again': {
+    before(ann) {
+      setAttribute(ann, 'textAlign', 'center');
+      blockAt(ann, 1).removeAttribute('textAlign');
+    },
+    act: (ben) => setAttribute(ben, 'textAlign', 'center'),
+    lost: ['<paragraph textAlign="center">Buy tea'],
+  },
+  'plain words behind a format': {
+    before: (ann) => bold(ann, 4, 3),
+    act({ doc }) {
+      textOfBlock(doc, 1).insert(7, ' too');
+      textOfBlock(doc, 1).format(7, 4, { bold: null });
+    },
+    lost: ['too'],
+  },
+  'a format that is taken back': { act: (ben) => [0, 1].map(() => bold(ben, 4, 3)), lost: [] },
+  'a tick that is taken back': { before: makeTask, act: (ben) => [true, false].map((is) => tick(ben, is)), lost: [] },
+});
+
+function replaceBlock({ doc }: Editor): void {
+  blocksOf(doc).delete(1);
+  blocksOf(doc).push([element('heading', 'Buy tea')]);
 }
 
 describe.each([true, false])('random stories (history: %s)', (history) => {
@@ -148,7 +232,7 @@ describe('a merge', () => {
     addImage(ben, 'spam.png');
     const block = blocksOf(ben.doc).get(1) as XmlElement;
     block.delete(1);
-    block.push([element('hardBreak'), element('paragraph')]);
+    block.push([element('heading'), element('paragraph')]);
     addImage(ben);
     const merged = mergeOf(before, ann.draft.value, ben.draft.value);
     expect(clashesIn(merged)).toEqual(picture);
@@ -164,8 +248,44 @@ describe('a merge', () => {
     blocksOf(ann.doc).delete(1);
     addImage(ben, 'x'.repeat(10_000));
     expect(clashesIn(mergeOf(before, ann.draft.value, ben.draft.value))).toEqual([
-      ['', `<image alt="a cup" src="${'x'.repeat(500)}…">`],
+      ['', `<image alt="a cup" src="${'x'.repeat(500)}…" width=80>`],
     ]);
+  });
+
+  function mergeOfActs(prepare: Act['before'], ofAnn: Act['act'], ofBen: Act['act']) {
+    const ann = writePlan(openText('Ann'));
+    prepare?.(ann);
+    const before = ann.draft.value!;
+    const ben = openText('Ben', before);
+    ofAnn(ann);
+    ofBen(ben);
+    const merged = mergeOf(before, ann.draft.value, ben.draft.value);
+    expect(mergeOf(before, ben.draft.value, ann.draft.value)).toEqual(merged);
+    for (const person of [ann, ben]) {
+      person.draft.change(merged);
+      expect(clashesOf(person).toSorted()).toEqual(clashesIn(merged).toSorted());
+    }
+    return clashesIn(merged).toSorted();
+  }
+
+  it.each(acts)('names what a replaced block loses of %s', (_, { act, before, lost }) => {
+    expect(mergeOfActs(before, replaceBlock, act)).toEqual(lost.map((words) => ['', words]));
+  });
+
+  it.each(acts)('makes no clash of %s that both people give to a block that stays', (_, { act, before }) => {
+    expect(mergeOfActs(before, act, act)).toEqual([]);
+  });
+
+  it('names no tick that the other side had made too', () => {
+    expect(mergeOfActs(makeTask, (ann) => [tick, replaceBlock].map((step) => step(ann)), tick)).toEqual([]);
+  });
+
+  it.each<[string, Act['act']]>([
+    ['a word', ({ doc }) => editInTiptap(doc, [1, 0], deleting(4))],
+    ['a format', (ben) => bold(ben, 4, 3)],
+  ])('tells that %s is back, which somebody had deleted from the block', (_, remove) => {
+    const clashes = mergeOfActs((ann) => bold(ann, 4, 3), makeHeading, remove);
+    knownDefect(() => expect(clashes).toHaveLength(1));
   });
 
   it('brings no removed clash back, and lists only the words that were typed since', () => {
@@ -304,6 +424,43 @@ describe.each([true, false])('live editing (history: %s)', (history) => {
     await storedHeading();
     ben.provider.connect();
     await expectEverywhere(picture);
+  });
+
+  describe.each(['Ann', 'Ben'])('when %s returns', (away) => {
+    // Without a history, the node may have dropped the old letters and values by then.
+    it.each(acts.filter(([, { lost }]) => history || lost.length > 0))(
+      'names what a replaced block loses of %s',
+      async (_, { act, before, lost }) => {
+        const { ann, ben, storedHeading, world } = await together();
+        before?.(ann);
+        await expect.poll(() => String(blocksOf(ben.doc)), soon).toBe(String(blocksOf(ann.doc)));
+        const [{ provider }, online] = away === 'Ann' ? [ann, ben] : [ben, ann];
+        provider.disconnect();
+        replaceBlock(ann);
+        act(ben);
+        textOfBlock(online.doc, 0).insert(4, 's');
+        await expect.poll(async () => (await world.stored('a')).text, soon).toMatch(/^Plans/);
+        textOfBlock(provider.doc, 0).insert(0, '!');
+        provider.connect();
+        await storedHeading();
+        await expect.poll(async () => (await world.stored('a')).text, soon).toMatch(/^!Plans/);
+        const named = (words: string) => (history ? words : words.replace(/>.*/, '>'));
+        const found = clashesIn(await world.stored('a')).map(([, words]) => named(words!));
+        expect(found.sort()).toEqual(lost.map(named));
+      },
+    );
+  });
+
+  it.each([1, 2])('has one clash for a format that was on its way, at %i nodes', async (nodes) => {
+    const { ann, ben, expectEverywhere, storedHeading } = await together(nodes === 2 ? await openTwo({}) : undefined);
+    const [slowAnn, slowBen] = [delayed(ann), delayed(ben)];
+    makeHeading(slowAnn);
+    bold(slowBen, 4, 3);
+    slowAnn.send();
+    await storedHeading();
+    await expect.poll(() => String(blocksOf(ben.doc)), soon).toContain('heading');
+    slowBen.send();
+    await expectEverywhere([['', '<bold>']]);
   });
 
   it('keeps the words when the editor that has replaced the block returns', async () => {

@@ -1,7 +1,8 @@
 /** Edits a Yjs document as Tiptap does, with its schema, ProseMirror's commands and its binding, but without a page. */
 
 import { getSchema } from '@tiptap/core';
-import { joinBackward, setBlockType, splitBlock } from '@tiptap/pm/commands';
+import { joinBackward, setBlockType, splitBlock, toggleMark } from '@tiptap/pm/commands';
+import type { Attrs } from '@tiptap/pm/model';
 import { wrapInList } from '@tiptap/pm/schema-list';
 import { type Command, EditorState, TextSelection } from '@tiptap/pm/state';
 import { StarterKit } from '@tiptap/starter-kit';
@@ -29,6 +30,15 @@ export function typing(words: string): Command {
   return (state, dispatch) => {
     dispatch?.(state.tr.insertText(words));
     return true;
+  };
+}
+
+/** Gives the next letters a mark, or takes it away. */
+export function toggling(name: string, length: number, attributes?: Attrs): Command {
+  return (state, dispatch) => {
+    const { from } = state.selection;
+    const selected = state.apply(state.tr.setSelection(TextSelection.create(state.doc, from, from + length)));
+    return toggleMark(schema.marks[name]!, attributes, { removeWhenPresent: false })(selected, dispatch);
   };
 }
 

@@ -205,7 +205,13 @@ export class TimeSlicedYjsDoc {
       isDeleted(sent, line)
         ? isDeleted(made, letter)
         : letter.clock < (known?.get(letter.client) ?? 0) && !isDeleted(sent, letter);
-    const lost = findLostWords(this.doc, subtractYjsDeletions(made, sent), wasShown);
+    const hadDeleterSeen = (piece: ID, block: ID) =>
+      isDeleted(sent, block) ? isDeleted(sent, piece) : piece.clock < (before.get(piece.client) ?? 0);
+    const lost = findLostWords(this.doc, subtractYjsDeletions(made, sent), {
+      joined: this.doc,
+      hadDeleterSeen,
+      wasShown,
+    });
     if (!isReturningEditor) return lost;
     return [...lost, ...findUnsentKeys(this.doc, { before, made, sent: subtractYjsDeletions(own, awaited) })];
   }

@@ -65,7 +65,11 @@ export function findUnsentKeys(doc: Doc, { before, made, sent }: ReturnedEdits):
       lost.clients.get(client)!.push({ clock, len: piece.length });
     }
   });
-  const words = findLostWords(doc, lost, () => false);
+  const words = findLostWords(doc, lost, {
+    joined: doc,
+    wasShown: () => false,
+    hadDeleterSeen: (id) => isDeleted(old, id),
+  });
   if (unread === undefined) return words;
   const { client, clock } = unread.id;
   return [...words, { line: `${client} ${clock} unread`, runs: [[client, clock, '…']] }];
