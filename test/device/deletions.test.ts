@@ -48,6 +48,20 @@ describe.each(strategies)('in a %s database', (strategy) => {
     await expectEverywhere(shows, [ann, ben], { votes: 15, labels: ['red'] });
   });
 
+  it.each(['deletion', 'edit'])(
+    'so it does if a new device deletes a default, and the %s arrives first',
+    async (first) => {
+      const { name, shows } = await world.emptyBoard({ strategy, fields });
+      const [ann, ben] = [await world.person(name, { isNew: true }), await world.person(name)];
+      for (const person of [ann, ben]) await person.tab(noNetwork, (cards) => cards.seed([{ _id: 'a', votes: 3 }]));
+      await syncAll(ben);
+      for (const person of [ann, ann, ben]) await person.edit(vote);
+      await remove(ann);
+      await syncAll(...(first === 'edit' ? [ben, ann] : [ann, ben]));
+      await expectEverywhere(shows, [ann, ben], { votes: 6 });
+    },
+  );
+
   describe.each([{ rules: fields }, { rules: latest }])('with the rule $rules._deleted for deletions,', ({ rules }) => {
     it.each(['has missed', 'has got'])('a save after a deletion keeps the votes that its device %s', async (got) => {
       const { name, remote, shows } = await world.board({ strategy, fields: rules }, { votes: 3, labels: [] });
@@ -138,6 +152,22 @@ it('is not undone by an upgrade', async () => {
   await removeCard(remote);
   await syncAll(ann);
   await expectEverywhere(shows, [ann], {});
+});
+
+it.each([
+  ['stays with all votes', fields, { votes: 5 }],
+  ['goes by the time of the deletion', latest, {}],
+] as const)('a card that was voted and deleted before the device heard of the rules %s', async (_, rules, card) => {
+  const { name, remote, shows } = await world.board({ strategy: 'multi-leader' }, { votes: 3 });
+  const ann = await world.person(name);
+  await world.configure(name, { fields: rules });
+  await ann.edit(vote);
+  world.letTimePass();
+  await remote.patch('a', { increment: { votes: 1 } });
+  world.letTimePass();
+  await remove(ann);
+  await syncAll(ann);
+  await expectEverywhere(shows, [ann], card);
 });
 
 it('deletes no card when the rule is set later', async () => {

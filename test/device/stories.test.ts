@@ -2,11 +2,11 @@
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import type { Settings } from '../../src/sdk/device/device.ts';
+import type { Doc, Settings } from '../../src/sdk/device/device.ts';
 import { collect } from '../client/scene.ts';
 import { sizeOfRun } from '../runner/cases.ts';
 import { type Card, type Cards, noNetwork, pullsOnly, RuledWorld, soon, strategies } from './ruled-world.ts';
-import { brokenLawsOf, type Deed, type Fields } from './story-model.ts';
+import { brokenLawsOf, type Deed, type Fields, upgradeDefault } from './story-model.ts';
 
 const world = new RuledWorld();
 const ids = ['a', 'b'];
@@ -16,16 +16,19 @@ const stepCount = 24;
 /** Stories that have shown a fault: equal resolutions, and sides whose field versions cannot be compared. */
 const findings = [118, 1_022, 7_019, 7_074, 7_085, 7_109, 8_129];
 
-const fieldsOf = ({ col, title }: Card): Fields => ({ col, title });
+const fieldsOf = ({ col = upgradeDefault, title }: Card): Fields => ({ col, title });
 
 class Story {
   readonly lines: string[] = [];
   readonly deeds: Deed[] = [];
   readonly atNode = new Set<Deed>();
   readonly random: SeededRandom;
+  /** All documents begin as one seed without `col`, which the apps of Anna and Cleo add. Nobody deletes them. */
+  readonly hasUpgrade: boolean;
 
-  constructor(seed: number) {
+  constructor(seed: number, hasUpgrade: boolean) {
     this.random = new SeededRandom(seed);
+    this.hasUpgrade = hasUpgrade;
   }
 
   value(): string {
@@ -34,8 +37,9 @@ class Story {
 }
 
 async function personOf(story: Story, who: string, database: string, isNew: boolean) {
-  const { random } = story;
-  const phone = await world.person(database, { isNew });
+  const { hasUpgrade, random } = story;
+  const upgrade = hasUpgrade && who !== 'Ben' ? (card: Doc<Card>) => ({ col: upgradeDefault, ...card }) : undefined;
+  const phone = await world.person(database, { isNew, ...(upgrade && { upgrade }) });
   const received = new Set<Deed>();
   const blindIds = new Set<string>();
   const found = new Set<Deed>();
@@ -59,7 +63,10 @@ async function personOf(story: Story, who: string, database: string, isNew: bool
   async function act(cards: Cards, id: string): Promise<void> {
     const card = await cards.get(id);
     const conflict = (await collect(cards.conflicts())).find((each) => each.id === id);
-    if (!card && random.chance(0.5)) {
+    if (!card && hasUpgrade) {
+      story.lines.push(`${who} seeds ${id}`);
+      await cards.seed([{ _id: id, title: 'x' }]);
+    } else if (!card && random.chance(0.5)) {
       const title = random.pick(['x', 'x', 'default']);
       story.lines.push(`${who} seeds ${id} with ${title}`);
       await cards.seed([{ _id: id, title, col: 'x' }]);
@@ -68,7 +75,7 @@ async function personOf(story: Story, who: string, database: string, isNew: bool
       if (!hasSynced) blindIds.add(id);
       await cards.put({ _id: id, ...wrote });
       did(id, wrote);
-    } else if (random.chance(0.2)) {
+    } else if (!hasUpgrade && random.chance(0.2)) {
       await cards.remove(card);
       did(id, undefined);
     } else if (conflict && random.chance(0.5)) {
@@ -76,7 +83,7 @@ async function personOf(story: Story, who: string, database: string, isNew: bool
       story.lines.push(`${who} resolves the conflict of ${id}`);
       await cards.settle(conflict, { keep: rev });
       const contested = names.filter((name) => conflict.sides.some((side) => side.document[name] !== document[name]));
-      did(id, Object.fromEntries(contested.map((name) => [name, document[name]])));
+      did(id, Object.fromEntries(contested.map((name) => [name, fieldsOf(document)[name]])));
     } else {
       const name = random.pick(names);
       const wrote = { [name]: card[name] === 'x' ? 'y' : 'x' };
@@ -101,12 +108,13 @@ async function personOf(story: Story, who: string, database: string, isNew: bool
       pulled();
       for (const deed of received) story.atNode.add(deed);
     },
+    shapeOf: (card: Doc<Card>) => upgrade?.(card) ?? card,
     shown: (id: string) => phone.tab(noNetwork, (cards) => cards.get(id)),
   };
 }
 
-async function tell(settings: Settings, seed: number): Promise<void> {
-  const story = new Story(seed);
+async function tell(settings: Settings, seed: number, hasUpgrade = false): Promise<void> {
+  const story = new Story(seed, hasUpgrade);
   const { random } = story;
   const { name, remote } = await world.emptyBoard(settings);
   const people = [
@@ -136,7 +144,8 @@ async function tell(settings: Settings, seed: number): Promise<void> {
     const deeds = story.deeds.filter((deed) => deed.id === id);
     const told = `seed ${seed}, ${id} has ${JSON.stringify(sides)}\n${story.lines.join('\n')}\n`;
     expect(brokenLawsOf(deeds, sides, settings.fields !== undefined), told).toEqual([]);
-    for (const person of people) expect(await person.shown(id), told).toEqual(await remote.get(id));
+    const stored = await remote.get(id);
+    for (const person of people) expect(await person.shown(id), told).toEqual(stored && person.shapeOf(stored));
   }
 }
 
@@ -151,4 +160,8 @@ describe.each(databases)('under %j', (settings) => {
   const drawn = Array.from({ length: sizeOfRun(12, 300) }, (_, at) => first + at);
   const seeds = [...new Set([...drawn, ...findings.filter((seed) => seed >= first && seed < first + 1_000)])];
   it.each(seeds)('no deed of a person is silently gone in story %i', (seed) => tell(settings, seed));
+  if (settings.resolver ?? settings.fields)
+    it.each(drawn.slice(0, sizeOfRun(6, 300)))('no default of an upgrade stands against a person in story %i', (seed) =>
+      tell(settings, seed, true),
+    );
 });

@@ -6,9 +6,12 @@
  *    A document that a device has created before its first sync replaces no value that this sync finds.
  * 2. A document is there only if it was never deleted, or has an edit that no deleter had received. Defaults are nobody's edit.
  * 3. Sides that are all equal make no conflict.
+ * 4. No side has the default of an upgrade where a person has written a value, unless somebody has chosen it.
  */
 
 export type Fields = Readonly<Record<string, unknown>>;
+
+export const upgradeDefault = 'none';
 
 export interface Deed {
   readonly id: string;
@@ -41,5 +44,10 @@ export function brokenLawsOf(deeds: readonly Deed[], sides: readonly Fields[], i
     broken.push('the deleted document is back');
   if (sides.length > 1 && new Set(sides.map((side) => JSON.stringify(side))).size === 1)
     broken.push('all sides are equal');
+  for (const [name, value] of sides.flatMap(Object.entries)) {
+    const written = deeds.flatMap(({ wrote = {} }) => (name in wrote ? [wrote[name]] : []));
+    if (value === upgradeDefault && written.length > 0 && !written.includes(value))
+      broken.push(`${name} has its default`);
+  }
   return broken;
 }

@@ -201,10 +201,7 @@ function personalWritesOf(side: FieldVersions): PersonalWrite[] {
       mayBeCrowd: isCrowded(vector) && writeId === revisionOfWrite(writeId),
     })),
   );
-  // The birth of an object names an upgrade without its run.
-  const upgrades = all.flatMap(({ writeId }) => (isUpgradeWrite(writeId) ? [writeId, revisionOfWrite(writeId)] : []));
-  const isOfUpgrade = new Set(upgrades);
-  return all.filter(({ writeId }) => !isOfUpgrade.has(writeId));
+  return all.filter(({ writeId }) => !isUpgradeWrite(writeId));
 }
 
 function createOutlivesPredicate(

@@ -8,7 +8,6 @@ import type { DigestFunction, RevisionId } from '../graph/revision.ts';
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import { fieldValueComparisonKey, survivingFieldValues } from './field-merge.ts';
 import {
-  asUpgradeWrite,
   buildObjectVersionVector,
   digestOfString,
   emptyVersionVector,
@@ -24,6 +23,7 @@ import {
   versionedSubfieldOf,
   writeIdOfRevision,
 } from './field-versions.ts';
+import { findReplacedWrites, vectorAfterUpgrade } from './upgrade-writes.ts';
 
 const runsMax = 20_000;
 /** Each write hashes the path of its field. So the hash of a longer path of an object stands for that path. */
@@ -104,6 +104,8 @@ export interface FieldWriteIdOptions {
 interface EditContext extends FieldWriteIdOptions {
   readonly writeId: FieldWriteId;
   readonly replaced: FieldWriteId | undefined;
+  /** Only of an upgrade: the writes of the values that it changes or removes. */
+  readonly upgraded: readonly FieldWriteId[] | undefined;
   writes: number;
 }
 
@@ -119,7 +121,8 @@ export function computeEditFieldVersions(
   assert(treeParent, 'only an edit with a parent is compared');
   const { origin } = treeParent.vector;
   const replaced = replaces && writeIdOfRevision(replaces, digest);
-  const context = { ...author, writeId: writeIdOfRevision(revision, digest), replaced, writes: 0 };
+  const upgraded = author.isUpgrade ? findReplacedWrites(treeParent, value) : undefined;
+  const context = { ...author, writeId: writeIdOfRevision(revision, digest), replaced, upgraded, writes: 0 };
   const fields = subfieldVectorsAfterEdit(parents, value, '', context);
   const sources = parents.map(({ vector }) => vector);
   const vector = buildObjectVersionVector(emptyVersionVector, sources, value, fields);
@@ -184,8 +187,9 @@ function vectorAfterEdit(
   context: EditContext,
 ): FieldVersionVector {
   if (before.length === 1 && before[0]!.value === value) return before[0]!.vector;
-  const { writeId, runs, writes } = context;
-  const isNew = isJsonObject(value) && versionedFieldNamesOf(before).size === 0;
+  const { writeId, runs, upgraded, writes } = context;
+  // The birth of an object could not tell that its fields are defaults.
+  const isNew = !upgraded && isJsonObject(value) && versionedFieldNamesOf(before).size === 0;
   const fields = isNew ? [] : subfieldVectorsAfterEdit(before, value, path, context);
   const [group, contested] = survivingFieldValues(before);
   assert(group, 'a field keeps a value (invariant 1 of field-merge.ts)');
@@ -195,7 +199,8 @@ function vectorAfterEdit(
     return buildObjectVersionVector(group.vector, sources, value, fields);
   context.writes += 1;
   const seen = sources.flatMap(listVersionVectorWriteIds);
-  const head = context.isUpgrade ? asUpgradeWrite(writeId) : (runs?.next(path, seen, context) ?? writeId);
-  const vector = { heads: [head], past: truncateFieldWriteHistory(seen) };
+  const vector = upgraded
+    ? vectorAfterUpgrade(before[0]!, value, writeId, upgraded)
+    : { heads: [runs?.next(path, seen, context) ?? writeId], past: truncateFieldWriteHistory(seen) };
   return isNew ? { ...vector, born: writeId } : buildObjectVersionVector(vector, sources, value, fields);
 }

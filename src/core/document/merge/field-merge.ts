@@ -26,7 +26,9 @@ import {
   emptyVersionVector,
   type FieldVersionVector,
   type FieldWriteId,
+  isDefaultWrite,
   isTextWithState,
+  isUpgradeWrite,
   listVersionVectorWriteIds,
   mergeVersionVectors,
   splitFieldWriteId,
@@ -78,13 +80,16 @@ export function survivingFieldValues(
   });
   if (groups.length === 1) return groups;
   const views = groups.map((group) => ({ group, heads: group.vector.heads, knows: createHasSeenPredicate(group) }));
-  const stays = ({ heads, knows }: (typeof views)[number]) => {
+  const stays = ({ group, heads, knows }: (typeof views)[number]) => {
     // A value that was replaced itself replaces nothing. So vectors that contradict each other make a conflict.
     const newer = views.filter((other) => other.heads.length === 0 || !other.heads.every(knows));
-    if (isCumulative) return !newer.some((other) => other.heads.length > 0 && heads.every(other.knows));
+    const replaces = (other: (typeof views)[number], head: FieldWriteId) =>
+      other.knows(head) || (isDefaultWrite(head) && replacesDefault(other.group.vector, group.vector));
+    if (isCumulative)
+      return !newer.some((other) => other.heads.length > 0 && heads.every((head) => replaces(other, head)));
     // A field without heads was never there, or its removal is forgotten.
     if (heads.length === 0) return views.every((other) => other.heads.every(knows));
-    return heads.some((head) => !newer.some((other) => other.knows(head)));
+    return heads.some((head) => !newer.some((other) => replaces(other, head)));
   };
   const unseen = views.filter(stays).map(({ group }) => group);
   if (unseen.length === 0) return groups;
@@ -93,7 +98,18 @@ export function survivingFieldValues(
   const live = chosen.length > 0 ? chosen : unseen;
   if (isCumulative) return live;
   const replaced = groups.filter((group) => !live.includes(group)).map(({ vector }) => vector);
-  return live.map((group) => ({ ...group, vector: mergeVersionVectors([group.vector], replaced) }));
+  // The past of a default tells what a person must have seen to replace it, and a field that was never there adds nothing to that.
+  const written = replaced.filter(({ heads }) => heads.length > 0);
+  return live.map(({ vector, ...group }) => ({
+    ...group,
+    vector: mergeVersionVectors([vector], vector.heads.some(isDefaultWrite) ? written : replaced),
+  }));
+}
+
+/** See upgrade-writes.ts. The history of the revision does not count, because it has edits that were merged in after the person wrote. */
+function replacesDefault(written: FieldVersionVector, { past }: FieldVersionVector): boolean {
+  const hasSeen = createSeenWritePredicate(listVersionVectorWriteIds(written));
+  return !written.heads.every(isUpgradeWrite) && past.every(hasSeen);
 }
 
 /** Version vectors keep only the latest writes. The history of the revision tells of older ones. */

@@ -79,8 +79,8 @@ export const pastWritesMax = 32;
 /** The vectors of so many removed fields stay in each object. */
 const removedFieldsMax = 250;
 export const fieldVersionsDepthMax = 300;
-/** Part of the stored format. Each write of an upgrade has a run of its own with this start. */
-const upgradeRunPrefix = '~_u';
+/** Part of the stored format. The writes of an upgrade have runs of their own with these starts. */
+const upgradeRunPrefixes = { change: '~_u', default: '~_d' };
 const writeIdPattern = /^\d{1,16}-\w{10}(~\w{12})?$/;
 
 export const emptyVersionVector: FieldVersionVector = { heads: [], past: [] };
@@ -98,9 +98,14 @@ export function splitFieldWriteId(writeId: FieldWriteId): [revision: FieldWriteI
   return writeId.split('~') as [FieldWriteId, string?];
 }
 
-/** A write that gives the document a new shape, and is nobody's edit. */
-export const asUpgradeWrite = (writeId: FieldWriteId) => writeId + upgradeRunPrefix + writeId.slice(-10);
-export const isUpgradeWrite = (writeId: FieldWriteId) => writeId.includes(upgradeRunPrefix);
+/** A write that gives the document a new shape, and is nobody's edit (upgrade-writes.ts). */
+export function asUpgradeWrite(writeId: FieldWriteId, kind: keyof typeof upgradeRunPrefixes): FieldWriteId {
+  return writeId + upgradeRunPrefixes[kind] + writeId.slice(-10);
+}
+
+export const isDefaultWrite = (writeId: FieldWriteId) => writeId.includes(upgradeRunPrefixes.default);
+export const isUpgradeWrite = (writeId: FieldWriteId) =>
+  isDefaultWrite(writeId) || writeId.includes(upgradeRunPrefixes.change);
 
 export const generationOfWrite = (writeId: FieldWriteId) => Number.parseInt(writeId, 10);
 const latestFirst = (a: FieldWriteId, b: FieldWriteId) =>

@@ -1,40 +1,70 @@
 /**
- * Makes edits again that a device made before it knew the database's `fields`, for pulled-batch.ts.
- * Such edits have no tallies and no times, and in earlier releases two people's equal votes were one revision.
+ * Makes edits again that a device made before it knew how the database merges, for pulled-batch.ts. Such edits have no tallies and
+ * no times, they include the changes of `upgrade`, and in earlier releases two people's equal votes were one revision.
  *
  *     base ── 2-a ── 3-b     becomes     base ── 2-c         with the content and the time of 3-b
+ *
+ * A deletion of 3-b becomes one of 2-c, so that its tombstone has the counts.
  *
  * A node that had the former revisions would count their changes twice. So this needs an entry whose unsent revisions were all
  * never offered. The others stay as they are, and a node counts them by their difference.
  */
 
-import { buildRevisionGraph, revisionGraphNodeOf } from '../../../core/document/graph/revision-graph.ts';
+import { buildRevisionGraph } from '../../../core/document/graph/revision-graph.ts';
 import { isDefaultRevision } from '../../../core/document/merge/yielding-roots.ts';
-import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
+import { parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceWriteContext,
+  editDeletedBy,
   findRevisionInDeviceEntry,
   recordsFieldVersions,
   replaceDeviceEntryGraph,
+  versionInDeviceEntry,
 } from './document-entry.ts';
 import { applyOwnEdit } from './own-edits.ts';
 import { withReturnedValues } from './returned-values.ts';
+import { upgraded, upgradeOf } from './upgraded-parents.ts';
 
 /** Undefined when the entry stays as it is. */
 export function redoUnruledEdits(
   entry: DeviceDocumentEntry,
-  context: DeviceWriteContext,
+  given: DeviceWriteContext,
 ): DeviceDocumentEntry | undefined {
-  const unsent = entry.unsent?.filter((revision) => !isDefaultRevision(revision)) ?? [];
-  const last = findRevisionInDeviceEntry(entry, unsent[0]);
-  if (!context.rules || !recordsFieldVersions(context) || last?.unoffered !== unsent.length) return undefined;
+  if (!recordsFieldVersions(given) || !entry.versions.some(({ unoffered }) => unoffered)) return undefined;
   const graph = parseRevisionHistory(entry.history);
-  const { parents } = revisionGraphNodeOf(graph, unsent.at(-1)!);
-  const own = new Set(unsent);
-  const rest = buildRevisionGraph(graph.nodes.filter(({ revision }) => !own.has(revision)));
-  const { attachments, body, draft, ms = context.ms, rev: formerRev } = last;
+  const own = new Set(entry.unsent?.filter((revision) => !isDefaultRevision(revision)));
   const edits = graph.nodes.filter(({ revision }) => own.has(revision));
+  const deletion = edits[0]?.deleted ? edits.shift() : undefined;
+  const last = deletion ? editDeletedBy(entry, deletion) : findRevisionInDeviceEntry(entry, edits[0]?.revision);
+  if (last?.unoffered !== edits.length) return undefined;
+  const { parents } = edits.at(-1)!;
+  const context = canUpgrade(entry.id, [last, findRevisionInDeviceEntry(entry, parents[0])], given)
+    ? given
+    : { ...given, upgradedBodyOf: undefined };
+  if (!context.rules && (last.marks || !parents.some((parent) => upgradeOf(entry, parent, context)))) return undefined;
+  const rest = buildRevisionGraph(graph.nodes.filter(({ revision }) => !own.has(revision)));
+  const { attachments, draft, ms = context.ms, rev: formerRev } = last;
+  // An earlier version of the app may have made the edit. In its old shape, it would undo the upgrade of its parent.
+  const { body } = upgraded(entry.id, last, context);
   const edit = withReturnedValues(entry, edits, { parents, body, attachments, draft, formerRev }, context);
-  return applyOwnEdit(replaceDeviceEntryGraph(entry, rest), edit, { ...context, ms }).entry;
+  const made = applyOwnEdit(replaceDeviceEntryGraph(entry, rest), edit, { ...context, ms });
+  if (!deletion) return made.entry;
+  const tombstone = versionInDeviceEntry(entry, deletion.revision);
+  const again = { parents: [made.rev], body: tombstone.body, deleted: true, formerRev: tombstone.rev };
+  return applyOwnEdit(made.entry, again, { ...context, ms: tombstone.ms ?? ms }).entry;
+}
+
+/** The app gets the error of its `upgrade` when it reads the document. Here it would stop the sync of all documents. */
+function canUpgrade(
+  id: string,
+  versions: readonly (SyncedRevision | undefined)[],
+  context: DeviceWriteContext,
+): boolean {
+  try {
+    for (const version of versions) if (version) upgraded(id, version, context);
+    return true;
+  } catch {
+    return false;
+  }
 }

@@ -1,6 +1,6 @@
 /**
- * Keeps the changes of the option `upgrade` out of a person's edit in a database with `fields`, for own-edits.ts.
- * Otherwise each device would count a renamed counter again, and write a renamed field as the latest.
+ * Keeps the changes of the option `upgrade` out of a person's edit where documents merge by field, for own-edits.ts.
+ * Otherwise each device would count a renamed counter again, and a default would stand against a person's value.
  *
  *     {likes: 10} ── {votes: 10} ── {votes: 11}        Ann's edit
  *                         └──────── {votes: 12}        Ben's edit; both devices have made the same revision in between
@@ -29,10 +29,9 @@ export function withUpgradedParents(
   edit: DeviceEdit,
   context: DeviceWriteContext,
 ): readonly [DeviceDocumentEntry, DeviceEdit] {
-  const { rule, rules, upgradedBodyOf } = context;
+  const { rule } = context;
   // A save that replaces another one takes its parent, which is upgraded already.
-  if (!recordsFieldVersions(context) || !rules || !upgradedBodyOf || edit.deleted || edit.replaces)
-    return [before, edit];
+  if (!recordsFieldVersions(context) || edit.deleted || edit.replaces) return [before, edit];
   let [entry, { body }] = [before, edit];
   const parents = edit.parents.map((parent) => {
     const made = upgradeOf(entry, parent, context);
@@ -49,13 +48,14 @@ export function withUpgradedParents(
 }
 
 /** Undefined when the revision stays as it is. */
-function upgradeOf(
+export function upgradeOf(
   entry: DeviceDocumentEntry,
   revision: RevisionId,
   context: DeviceWriteContext,
 ): DeviceEditResult | undefined {
   const old = findRevisionInDeviceEntry(entry, revision);
-  if (!old || findRevisionGraphNode(parseRevisionHistory(entry.history), revision)?.deleted) return undefined;
+  if (!old || !context.upgradedBodyOf) return undefined;
+  if (findRevisionGraphNode(parseRevisionHistory(entry.history), revision)?.deleted) return undefined;
   const { attachments, body } = upgraded(entry.id, old, context);
   if (body === canonicalDocumentBodyOf(parseStoredJson(old.body))) return undefined;
   // With the body in place of this device's name, all devices that upgrade alike make one revision.

@@ -9,6 +9,7 @@ import type { Call, Conflict } from '../../client/types/client-types.ts';
 import { type DeviceDocumentEntry, deviceEntryLiveLeaves, findRevisionInDeviceEntry } from '../core/document-entry.ts';
 import { distinctSidesOf } from '../core/equal-sides.ts';
 import type { DeviceSyncMetadata } from '../core/pages.ts';
+import { upgraded } from '../core/upgraded-parents.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
 import { compileDeviceSelector } from './compiled-query.ts';
 import type { OpenedDeviceDatabase } from './open-device-database.ts';
@@ -77,10 +78,11 @@ export async function resolvingWriteOf<Body extends object>(
   const document = 'merged' in choice ? choice.merged : sides.find(({ rev }) => rev === choice.keep)?.document;
   if (!document) throw invalidCallError('`keep` must be one of the sides.');
   const incoming = parseDocumentWrite({ ...document, _id: id, _rev: sides[0]?.rev });
-  const { pages } = await database.loaded();
-  const entry = pages.entry(id);
+  const replica = await database.loaded();
+  const { pages } = replica;
+  const kept = 'keep' in choice ? findRevisionInDeviceEntry(pages.entry(id), choice.keep) : undefined;
   // The stored text of a side has its long numbers unrounded.
-  const { body } = ('keep' in choice && findRevisionInDeviceEntry(entry, choice.keep)) || incoming;
+  const { body } = kept ? upgraded(id, kept, replica.writeContext()) : incoming;
   const keyOf = (some: readonly { readonly rev: string }[]) => String(some.map(({ rev }) => rev).sort());
   const seen = keyOf(sides);
   const seenSidesOf = (present: DeviceDocumentEntry) =>

@@ -1,0 +1,150 @@
+/** A field that the option `upgrade` adds meets a value that a person has written at the same time. */
+
+import { describe, expect, it } from 'vitest';
+import type { Doc, Settings } from '../../src/sdk/device/device.ts';
+import { type Card, noNetwork, RuledWorld } from './ruled-world.ts';
+
+const world = new RuledWorld();
+
+interface Item extends Card {
+  readonly version?: number;
+  readonly name?: string;
+  readonly look?: { readonly color?: string; readonly size?: string };
+}
+
+type Upgrade = (item: Doc<Item>) => Doc<Item>;
+
+const addsDefault: Upgrade = (item) => ({ col: 'none', ...item });
+const renames: Upgrade = ({ name, ...item }) => (name === undefined ? item : { col: 'none', title: name, ...item });
+
+const databases: Settings[] = [
+  { resolver: 'merge' },
+  { strategy: 'multi-leader', resolver: 'text' },
+  { strategy: 'leaderless', fields: { votes: 'counter', labels: 'set' } },
+  { strategy: 'multi-leader', fields: { '*': 'latest' } },
+];
+
+describe.each(databases)('under %j', (settings) => {
+  async function household(first: Item, upgrade: Upgrade) {
+    const { name, remote } = await world.board(settings, first);
+    const set = (fields: Item) => remote.patch('a', { set: fields });
+    async function sidesAfter(...people: { sync(): Promise<unknown> }[]): Promise<Item[]> {
+      for (const person of [...people, ...people]) {
+        expect(await person.sync()).toEqual([]);
+        await world.node.databases.get(name).conflictsSettled();
+      }
+      const winner = (await remote.get('a', { conflicts: true }))!;
+      const others = await Promise.all((winner._conflicts ?? []).map((rev) => remote.get('a', { rev })));
+      return [winner, ...others].map((side) => {
+        const { _conflicts, _id, _rev, ...item } = side!;
+        return item;
+      });
+    }
+    return { name, set, sidesAfter, person: () => world.person(name, { upgrade }) };
+  }
+
+  it.each(['a program', 'an old app', 'a new app that is an edit ahead'])('the value of %s stays', async (writer) => {
+    const { name, person, set, sidesAfter } = await household({ votes: 1 }, addsDefault);
+    const cleo = await person();
+    await set({ title: 'milk' });
+    const ben = writer === 'an old app' ? await world.person(name) : await person();
+    await (writer === 'a program' ? set({ col: 'dairy' }) : ben.edit(() => ({ col: 'dairy' })));
+    world.letTimePass();
+    await cleo.edit(() => ({ votes: 2 }));
+    expect(await sidesAfter(ben, cleo)).toEqual([{ col: 'dairy', title: 'milk', votes: 2 }]);
+  });
+
+  it('the default of a version that also counts up and renames loses too', async () => {
+    const upgrade: Upgrade = (item) => (item.version === 1 ? { ...renames(item), version: 2 } : item);
+    const { person, set, sidesAfter } = await household({ version: 1, name: 'milk' }, upgrade);
+    await set({ name: 'oat milk' });
+    const ben = await person();
+    await set({ votes: 1 });
+    const cleo = await person();
+    await ben.edit(() => ({ col: 'dairy', title: 'soy milk' }));
+    await cleo.edit(() => ({ votes: 2 }));
+    expect(await sidesAfter(ben, cleo)).toEqual([{ version: 2, col: 'dairy', title: 'soy milk', votes: 2 }]);
+  });
+
+  it('an added object gives only the fields that nobody has written', async () => {
+    const upgrade: Upgrade = (item) => ({ look: { color: 'grey', size: 'm' }, labels: ['new'], ...item });
+    const { person, set, sidesAfter } = await household({ votes: 1 }, upgrade);
+    const cleo = await person();
+    await set({ look: { color: 'red' }, labels: ['shop'] });
+    await cleo.edit(() => ({ votes: 2 }));
+    expect(await sidesAfter(cleo)).toEqual([{ look: { color: 'red', size: 'm' }, labels: ['shop'], votes: 2 }]);
+  });
+
+  it('a moved value of a person is no default for somebody who had not seen it', async () => {
+    const { person, set, sidesAfter } = await household({ name: 'milk' }, renames);
+    const ben = await person();
+    await set({ name: 'oat milk' });
+    const cleo = await person();
+    await ben.edit(() => ({ title: 'soy milk' }));
+    await cleo.edit(() => ({ votes: 2 }));
+    await sidesAfter(ben, cleo);
+    // The sides have taken each other's writes of the other fields by now.
+    await set({ votes: 3 });
+    expect((await sidesAfter(ben, cleo)).map(({ title }) => title).sort()).toEqual(['oat milk', 'soy milk']);
+  });
+
+  it('a person who keeps a side of the old shape takes no value back', async () => {
+    const { name, person, set, sidesAfter } = await household({ labels: ['a'] }, addsDefault);
+    const [ben, cleo] = [await world.person(name), await person()];
+    await ben.edit(() => ({ labels: undefined as never }));
+    await set({ labels: ['b'] });
+    await sidesAfter(ben, cleo);
+    await set({ col: 'dairy' });
+    world.letTimePass();
+    await cleo.tab(noNetwork, async (cards) => {
+      for await (const conflict of cards.conflicts()) await cards.settle(conflict, { keep: conflict.sides[0]!.rev });
+    });
+    expect((await sidesAfter(cleo)).map(({ col }) => col)).toEqual(['dairy']);
+  });
+
+  it('the value of somebody who has created the same id stays', async () => {
+    const { name, person, sidesAfter } = await household({ votes: 0 }, addsDefault);
+    const [ann, ben, cleo] = [await world.person(name), await world.person(name, { isNew: true }), await person()];
+    await ann.edit(() => ({ title: 'milk' }));
+    await cleo.edit(() => ({ votes: 2 }));
+    await sidesAfter(ann, cleo);
+    await ben.edit(() => ({ col: 'dairy' }));
+    expect(await sidesAfter(ben, cleo)).toEqual([{ col: 'dairy', title: 'milk', votes: 2 }]);
+  });
+
+  it("a new device's offline edit of a seeded document keeps the value", async () => {
+    const { name, remote, shows } = await world.emptyBoard(settings);
+    const [ben, cleo] = [await world.person(name), await world.person(name, { upgrade: addsDefault, isNew: true })];
+    for (const person of [ben, cleo]) await person.tab(noNetwork, (cards) => cards.seed([{ _id: 'a', votes: 1 }]));
+    await ben.sync();
+    await remote.patch('a', { set: { col: 'dairy' } });
+    world.letTimePass();
+    await cleo.edit(() => ({ votes: 2 }));
+    await cleo.sync();
+    await shows({ col: 'dairy', votes: 2 });
+  });
+});
+
+it('an edit of the old app that is made again under new rules takes no value back', async () => {
+  const { name, remote, shows } = await world.board({ strategy: 'multi-leader' }, { votes: 1 });
+  const cleo = await world.person(name);
+  await world.configure(name, { fields: { '*': 'latest' } });
+  await remote.patch('a', { set: { col: 'dairy' } });
+  world.letTimePass();
+  await cleo.edit(() => ({ votes: 2 }));
+  await cleo.tab(undefined, (_, device) => device.database<Item>(name, { upgrade: addsDefault }).synced());
+  await shows({ col: 'dairy', votes: 2 });
+});
+
+it('an upgrade that throws for an unsent edit does not stop the sync', async () => {
+  const { name, shows } = await world.board({ strategy: 'multi-leader' }, { votes: 1 });
+  const cleo = await world.person(name);
+  await world.configure(name, { resolver: 'merge' });
+  await cleo.edit(() => ({ votes: 2 }));
+  const upgrade: Upgrade = (item) => ({ ...item, title: item.name!.trim() });
+  await cleo.tab(undefined, async (cards, device) => {
+    await device.database<Item>(name, { upgrade }).synced();
+    await expect(cards.get('a')).rejects.toThrow('trim');
+  });
+  await shows({ votes: 2 });
+});
