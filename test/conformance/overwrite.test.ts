@@ -167,6 +167,33 @@ test('a rich text gets its old blocks, also from an earlier release, and a text 
   await expect.poll(texts, soon).toEqual(['Go! Buy tea', 'Go! Buy tea', 'good words', undefined]);
 }, 60_000);
 
+test('a rich text gets its old formats if its words are the same, and is then left alone', async () => {
+  const markup = '<paragraph>Buy <bold>tea</bold></paragraph>';
+  const doc = new Doc();
+  const save = (id: string, fields = {}) =>
+    edit(`/shop/${id}`, { ...fields, text: 'Buy tea', yjs: Buffer.from(encodeStateAsUpdate(doc)).toString('base64') });
+  blocksOf(doc).push([paragraph('Buy tea')]);
+  textOfBlock(doc, 0).format(4, 3, { bold: {} });
+  const ids = ['formats', 'titled', 'undone'];
+  for (const id of ids) await save(id);
+  await backUp();
+  for (const id of ids) {
+    textOfBlock(doc, 0).format(0, 7, { italic: id === 'undone' ? null : {} });
+    await save(id, id === 'titled' ? { title: 'bad' } : {});
+  }
+  const editor = openEditor(world.nodes[0]!.url, 'shop', 'formats', { headers: world.loginOf('root') });
+  onTestFinished(editor.close);
+  await expect.poll(() => String(blocksOf(editor.doc)), soon).toContain('italic');
+
+  expect(await restore('--overwrite')).toMatch(/shop: 2 set back.*; 1 there already/);
+  for (const id of ids) {
+    const body = await ask(`GET /shop/${id}`);
+    expect([String(blocksOf(decodeStoredYjsState(body)!)), body.title]).toEqual([markup, undefined]);
+  }
+  await expect.poll(() => String(blocksOf(editor.doc)), soon).toBe(markup);
+  expect(await restore('--overwrite')).toContain('3 there already');
+});
+
 test('a whiteboard that has changed is named, because its shapes stay', async () => {
   const doc = new Doc();
   const draw = (id: string, x: number) => {

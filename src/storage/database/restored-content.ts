@@ -11,10 +11,13 @@ import {
   flagRichText,
   hasRichTextFlag,
   isRichText,
+  readRichText,
   richTextFlagName,
   richTextFragmentNamesOf,
+  wordsOfRichText,
 } from '../../core/document/text/rich-text.ts';
 import {
+  copyRichText,
   decodeStoredYjsState,
   yjsDocOfDocumentBody,
   yjsDocToBodyFields,
@@ -32,6 +35,8 @@ export interface PresentDocument {
   readonly has_text_state?: boolean | undefined;
   /** Whether that text is a rich one, which takes no plain words. */
   readonly has_rich_text?: boolean | undefined;
+  /** The digest of a rich text's blocks and formats. Absent for the backup's own revision, and from nodes up to 0.5.0. */
+  readonly blocks?: string | undefined;
   /** What has become of the backup's revision. Absent when the request names none. */
   readonly backed_up?: 'known' | 'unknown' | 'purged' | undefined;
   /** Whether a purge may have meant a losing side of the backup. Absent when the request names none, and from nodes up to 0.5.0. */
@@ -54,14 +59,35 @@ export function hasFlaggedRichText(json: string): boolean {
   return state !== undefined && hasRichTextFlag(state);
 }
 
+/** Undefined for a document without a rich text. */
+export function digestOfRichTextBlocks(json: string): string | undefined {
+  const state = decodeStoredYjsState(parseLosslessJson(Buffer.from(json)) as JsonObject);
+  if (state === undefined || !isRichText(state)) return undefined;
+  try {
+    const blocks = JSON.stringify([...readRichText(state)].filter(([, each]) => each.length > 0));
+    return sha256Digest128(Buffer.from(canonicalStoredJson(JSON.parse(blocks))));
+  } catch {
+    // No copy can be made of these blocks, so only their words are compared.
+    return undefined;
+  }
+}
+
+/** @param json the winner of a backup */
+export function hasOtherRichTextBlocks(json: string, { blocks }: PresentDocument): boolean {
+  return blocks !== undefined && (digestOfRichTextBlocks(json) ?? blocks) !== blocks;
+}
+
 /** Whether the state has more than a text, such as the shapes of a whiteboard. No edit of `text` sets those back. */
 export function hasSharedTypesBesideText(json: string): boolean {
   const state = json.includes('"yjs":') && decodeStoredYjsState(parseLosslessJson(Buffer.from(json)) as JsonObject);
   return state ? sharedTypeNamesOfApp(state).some((name) => !richTextFragmentNamesOf(state).includes(name)) : false;
 }
 
-/** The edit of a backup, in the form that sets the text of the present document back. */
-export function withRestorableText(json: string, present: PresentDocument): string {
+/**
+ * The edit of a backup, in the form that sets the text of the present document back.
+ * @param shown the present body, if it has other blocks
+ */
+export function withRestorableText(json: string, present: PresentDocument, shown: JsonObject = {}): string {
   if (!present.has_text_state) return json;
   const body = parseLosslessJson(Buffer.from(json)) as JsonObject;
   const state = decodeStoredYjsState(body);
@@ -69,7 +95,10 @@ export function withRestorableText(json: string, present: PresentDocument): stri
   if (doc && isRichText(doc)) {
     // The words do not tell the blocks and formats. Releases up to 0.4.0 have stored neither words nor the flag.
     flagRichText(doc, sha256Digest128);
-    return canonicalStoredJson({ ...body, ...yjsDocToBodyFields(doc) });
+    // A node takes an old state with the present words for one that a client passes on, and keeps the new formats.
+    const continued = shown.text === wordsOfRichText(doc) ? decodeStoredYjsState(shown) : undefined;
+    if (continued !== undefined) copyRichText(doc, continued, sha256Digest128);
+    return canonicalStoredJson({ ...body, ...yjsDocToBodyFields(continued ?? doc) });
   }
   if (present.has_rich_text) return canonicalStoredJson({ ...body, yjs: null });
   // The node edits its own state until it has the old words. The old state could bring back a history that was erased since.

@@ -57,7 +57,7 @@ export async function compareForRestore(
     const sides: unknown = losers[at];
     const has_purged_loser =
       Array.isArray(sides) && sides.length > 0 ? mayBePurged(database, id, sides, since) : undefined;
-    documents.push({ ...(await readPresent(database, id)), backed_up, has_purged_loser });
+    documents.push({ ...(await readPresent(database, id, revision)), backed_up, has_purged_loser });
     await yieldIfTimeSliceOver(exchange.tenant);
   }
   return { documents };
@@ -72,7 +72,7 @@ async function listLiveIds(database: Database, request: JsonObject): Promise<rea
   return ids;
 }
 
-async function readPresent(database: Database, id: string): Promise<PresentDocument> {
+async function readPresent(database: Database, id: string, backedUp: unknown): Promise<PresentDocument> {
   const found = database.read(id, { conflicts: true });
   if (found.kind !== 'found') return { id, sides: [], tombstone: database.allDocumentsByIds([id])[0]?.revision };
   const { hasTextState, side, whole } = describeSide(found.document);
@@ -82,8 +82,11 @@ async function readPresent(database: Database, id: string): Promise<PresentDocum
   }
   if (!hasTextState) return { id, sides };
   const read = () => ({ input: whole, weight: whole.length * textMergeWeightPerByte });
-  const isRich = await scheduleMergeJob({ tenant: `database:${database.name}`, name: 'hasFlaggedRichText', read });
-  return { id, sides, has_text_state: true, has_rich_text: isRich || undefined };
+  const tenant = `database:${database.name}` as const;
+  const isRich = await scheduleMergeJob({ tenant, name: 'hasFlaggedRichText', read });
+  const hasChanged = typeof backedUp === 'string' && backedUp !== side.rev;
+  const blocks = hasChanged ? await scheduleMergeJob({ tenant, name: 'digestOfRichTextBlocks', read }) : undefined;
+  return { id, sides, has_text_state: true, has_rich_text: isRich || undefined, blocks };
 }
 
 function describeSide(document: DocumentRevision) {

@@ -15,7 +15,7 @@ import { attachCrdtState } from '../../../core/document/text/shared-text.ts';
 import { fragmentYjsUpdates, fragmentYjsUpdatesOfEditor } from '../../../core/document/text/split-updates.ts';
 import { TercetError } from '../../../core/errors/errors.ts';
 import { sha256Digest128 } from '../../../core/runtime/digest.ts';
-import { hasFlaggedRichText } from '../restored-content.ts';
+import { digestOfRichTextBlocks, hasFlaggedRichText } from '../restored-content.ts';
 import {
   buildBodyWithEditorText,
   computeEditorReconnectRepairs,
@@ -55,6 +55,7 @@ const jobs = {
     withUnpackedHistory(input, (context) => forkIntoSides(input.losers, context)),
   formatConflictDifferences,
   hasFlaggedRichText,
+  digestOfRichTextBlocks,
   attachCrdtState: attachCrdtStateOrRefuse,
 };
 

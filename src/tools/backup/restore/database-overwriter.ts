@@ -6,13 +6,16 @@
  * that the database has between the ids of one batch, and only that batch is in memory.
  */
 
+import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import { assert } from '../../../core/errors/errors.ts';
+import { documentUrlPath } from '../../../sdk/client/requests/url-paths.ts';
 import {
+  hasOtherRichTextBlocks,
   hasSharedTypesBesideText,
   type PresentDocument,
   withRestorableText,
 } from '../../../storage/database/restored-content.ts';
-import { adminDatabaseUrlPath, requestJsonWithRetry } from '../../admin/database-requests.ts';
+import { adminDatabaseUrlPath, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import { formatCountWithNoun, formatNameList } from '../../reporting/counts.ts';
 import { type BackupLeafMetadata, readBackupLineContent } from '../format/line-contents.ts';
@@ -206,7 +209,7 @@ export class DatabaseOverwriter {
       if (isFirst && keepsSharedTypes(document, present)) this.#keptSharedTypes.add(document.id);
       if (isDryRun) continue;
       for (const leaf of plan.joinsRevisions ? document.leaves : []) joins.push([document, await payloadOf(leaf)]);
-      for (const edit of plan.edits) edits.push([document, await payloadOfEdit(document, edit, present)]);
+      for (const edit of plan.edits) edits.push([document, await this.#payloadOfEdit(document, edit, present)]);
       const reopened = document.leaves.filter((leaf) => plan.reopens?.has(leaf));
       // An edit without a base may make a first revision, which would lose against a reopened side.
       const mustWait = reopened.length > 0 && plan.edits.some(({ base }) => base === undefined);
@@ -224,6 +227,24 @@ export class DatabaseOverwriter {
     );
     const refused = documents.filter(({ outcome, refusal }) => refusal !== undefined && outcome !== 'refused');
     return [...new Set([...again, ...refused])];
+  }
+
+  async #payloadOfEdit(
+    { id, leaves: [winner] }: PendingDocument,
+    { base, deletes, sides }: OverwriteEdit,
+    present: PresentDocument,
+  ): Promise<RestorePayloadDocument> {
+    const origin = { sides };
+    if (deletes) {
+      const text = JSON.stringify({ _id: id, _rev: base, _deleted: true });
+      return { text, origin, attachments: [], contents: Buffer.alloc(0) };
+    }
+    const path = `${adminDatabaseUrlPath(this.#options.name)}/${documentUrlPath(id)}`;
+    const shown = hasOtherRichTextBlocks(winner!.text, present)
+      ? await ignoreNotFound(requestJsonWithRetry<JsonObject>(this.#node, 'GET', path))
+      : undefined;
+    const text = withRestorableText(backupRevisionToNewEditJson(winner!, base), present, shown);
+    return { ...(await payloadOf(winner!)), origin, text };
   }
 
   #fetchPresent(documents: readonly PendingDocument[]): Promise<readonly PresentDocument[]> {
@@ -272,18 +293,4 @@ function isDesignId(id: string): boolean {
 
 async function payloadOf(leaf: SpooledLeaf): Promise<RestorePayloadDocument> {
   return { ...leaf, contents: await leaf.spool.toBufferOrBlob() };
-}
-
-async function payloadOfEdit(
-  { id, leaves: [winner] }: PendingDocument,
-  { base, deletes, sides }: OverwriteEdit,
-  present: PresentDocument,
-): Promise<RestorePayloadDocument> {
-  const origin = { sides };
-  if (deletes) {
-    const text = JSON.stringify({ _id: id, _rev: base, _deleted: true });
-    return { text, origin, attachments: [], contents: Buffer.alloc(0) };
-  }
-  const text = withRestorableText(backupRevisionToNewEditJson(winner!, base), present);
-  return { ...(await payloadOf(winner!)), origin, text };
 }

@@ -15,6 +15,7 @@
 
 import {
   digestOfRestorableContent,
+  hasOtherRichTextBlocks,
   type PresentDocument,
   withoutSharedTextState,
 } from '../../../storage/database/restored-content.ts';
@@ -50,9 +51,10 @@ interface PlanOptions {
 /** @param leaves those of the backup, the winner first */
 export function planDocumentOverwrite(
   leaves: readonly BackupLeafRevision[],
-  { backed_up, has_purged_loser, sides, tombstone }: PresentDocument,
+  present: PresentDocument,
   { hasConflictRule, mayJoin, revivesPurged }: PlanOptions,
 ): OverwritePlan {
+  const { backed_up, has_purged_loser, sides, tombstone } = present;
   const [winner, ...losers] = leaves.filter(({ deleted }) => !deleted);
   const [shown, ...hidden] = sides;
   const ofAllSides = {
@@ -63,7 +65,7 @@ export function planDocumentOverwrite(
   if (winner === undefined)
     return shown ? { outcome: 'removed', edits: [ofAllSides] } : { outcome: undefined, edits: [] };
 
-  const isSame = shown?.content === contentOf(winner);
+  const isSame = shown?.content === contentOf(winner) && !hasOtherRichTextBlocks(winner.text, present);
   const mayReturn = ({ damage }: BackupLeafRevision) => !damage && (revivesPurged || has_purged_loser === false);
   const matched = matchLosingSides(losers, hidden, () => true);
   // A rule may end a losing side beside a new revision, or give it that revision's changes. So all sides are written anew.
