@@ -3,22 +3,26 @@
 import { pathToFileURL } from 'node:url';
 import { describe, expect, it, type TestContext } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import type { openDevice } from '../../src/sdk/device/device.ts';
-import { fields, noNetwork, RuledWorld, shownBy, soon, strategies, vote } from '../device/ruled-world.ts';
+import type { Doc, openDevice } from '../../src/sdk/device/device.ts';
+import { type Card, fields, noNetwork, RuledWorld, shownBy, soon, strategies, vote } from '../device/ruled-world.ts';
 import { runTextStory } from '../device/text-stories.ts';
 import { isLong } from '../runner/cases.ts';
 import { releasedLibrary } from './build.ts';
 
 const world = new RuledWorld();
 
+async function openDeviceOf(version: string, { skip }: TestContext): Promise<typeof openDevice> {
+  const path = releasedLibrary(version, 'device');
+  if (path === undefined)
+    return skip('git has no history back to that release here: "git fetch --unshallow" brings it');
+  return (await import(pathToFileURL(path).href)).openDevice;
+}
+
 describe.each(isLong ? ['0.3.0', '0.4.0'] : ['0.4.0'])('a device of %s', (version) => {
   const settings = { strategy: 'multi-leader', fields } as const;
 
   async function earlierPerson(context: TestContext, name: string, options: { resolver?: 'merge' } = {}) {
-    const path = releasedLibrary(version, 'device');
-    if (path === undefined)
-      return context.skip('git has no history back to that release here: "git fetch --unshallow" brings it');
-    const open: typeof openDevice = (await import(pathToFileURL(path).href)).openDevice;
+    const open = await openDeviceOf(version, context);
     return world.person(name, { ...options, open });
   }
 
@@ -102,10 +106,7 @@ describe.each([{}, { resolver: 'merge' }, { fields: { '*': 'latest' } }] as cons
     it.for(isLong ? Array.from({ length: 40 }, (_, at) => at + 1) : [1, 5, 33])(
       'loses no word of a shared text in the story %i',
       async (seed, context) => {
-        const path = releasedLibrary('0.5.0', 'device');
-        if (path === undefined)
-          return context.skip('git has no history back to that release here: "git fetch --unshallow" brings it');
-        const open: typeof openDevice = (await import(pathToFileURL(path).href)).openDevice;
+        const open = await openDeviceOf('0.5.0', context);
         await runTextStory(world, settings, new SeededRandom(seed), (name) =>
           Promise.all([world.person(name), world.person(name, { open }), world.person(name, { open })]),
         );
@@ -120,10 +121,7 @@ it.for([
 ] as const)(
   'a device of 0.5.0 that %s agrees with a new one under `_deleted: latest`',
   async ([does, end], context) => {
-    const path = releasedLibrary('0.5.0', 'device');
-    if (path === undefined)
-      return context.skip('git has no history back to that release here: "git fetch --unshallow" brings it');
-    const open: typeof openDevice = (await import(pathToFileURL(path).href)).openDevice;
+    const open = await openDeviceOf('0.5.0', context);
     const { name, shows } = await world.board({ fields: { ...fields, _deleted: 'latest' } }, { votes: 0 });
     const people = [await world.person(name, { open }), await world.person(name)];
     const [editor, deleter] = does === 'edits' ? people : people.toReversed();
@@ -136,3 +134,24 @@ it.for([
     for (const person of people) expect(await person.sync().then(person.shown)).toEqual(end);
   },
 );
+
+describe.each([{ resolver: 'merge' }, { fields }] as const)('under %j, a device of 0.5.0', (settings) => {
+  it.for([
+    ['old', false],
+    ['old', true],
+    ['new', false],
+    ['new', true],
+  ] as const)('keeps its value beside a default (first: %s, upgrades too: %s)', async ([first, upgrades], context) => {
+    const open = await openDeviceOf('0.5.0', context);
+    const upgrade = (card: Doc<Card>) => ({ col: 'none', ...card });
+    const { name, shows } = await world.board({ strategy: 'multi-leader', ...settings }, { votes: 0 });
+    const old = await world.person(name, { open, ...(upgrades && { upgrade }) });
+    const ann = await world.person(name, { upgrade });
+    await old.edit(() => ({ col: 'dairy' }));
+    await ann.edit(vote);
+    const people = first === 'old' ? [old, ann] : [ann, old];
+    for (const person of people) expect(await person.sync()).toEqual([]);
+    await shows({ col: 'dairy', votes: 1 });
+    for (const person of people) expect(await person.sync().then(person.shown)).toEqual({ col: 'dairy', votes: 1 });
+  });
+});

@@ -1,7 +1,12 @@
 /** For steps that judge a database of their own, because the model's rules or excuses would hide what they look for. */
 
 import type { SeededRandom } from '../../simulation/random.ts';
-import { type DeviceDatabase, type DeviceStorage, openDevice } from '../../src/sdk/device/device.ts';
+import {
+  type DatabaseOptions,
+  type DeviceDatabase,
+  type DeviceStorage,
+  openDevice,
+} from '../../src/sdk/device/device.ts';
 import { Operator } from './operator.ts';
 import { credentialsOf, type World } from './world.ts';
 
@@ -14,8 +19,17 @@ export async function withOwnDatabase(world: World, name: string, story: () => P
   world.endings.send.push(() => operator.deleteNodeLocalCopies([name]));
 }
 
+interface VisitOptions extends DatabaseOptions<object> {
+  readonly send?: typeof fetch;
+}
+
 /** @returns a function that opens a device for some work, and closes it when all nodes have the result */
-export function deviceVisitsTo(world: World, random: SeededRandom, name: string, send = world.fetchOf('admin')) {
+export function deviceVisitsTo(
+  world: World,
+  random: SeededRandom,
+  name: string,
+  { send = world.fetchOf('admin'), ...ofDatabase }: VisitOptions = {},
+) {
   return async (
     storage: DeviceStorage,
     work?: (database: DeviceDatabase<object>) => Promise<unknown>,
@@ -24,7 +38,7 @@ export function deviceVisitsTo(world: World, random: SeededRandom, name: string,
     const options = { credentials: credentialsOf('admin'), fetch: isOnline ? send : noNetwork, storage };
     const device = openDevice(world.cluster.balancers(random), options);
     world.endings.close.push(() => device.close());
-    const database = device.database<object>(name);
+    const database = device.database<object>(name, ofDatabase);
     const complaint = async () =>
       isOnline && database.sync.state !== 'synced' ? `${name}: ${JSON.stringify(database.sync)}` : undefined;
     await world.eventually('synced clients agree', complaint);

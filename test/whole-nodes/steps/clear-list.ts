@@ -25,14 +25,15 @@ export const step: Step = {
     // An `async` write that a new leader has missed comes back at an unknown time.
     const { ack: _ack, ...drawn } = withFields(drawReplication(random));
     let slowestPushMs = 0;
-    const visit = deviceVisitsTo(world, random, name, (url, init) => {
+    const send: typeof fetch = (url, init) => {
       const sentAtMs = time.monotonic();
       return world
         .fetchOf('admin')(url, init)
         .finally(() => {
           if (String(url).includes('/_bulk_docs')) slowestPushMs = Math.max(slowestPushMs, time.monotonic() - sentAtMs);
         });
-    });
+    };
+    const visit = deviceVisitsTo(world, random, name, { send });
     const writing = (changes: object) => async (list: DeviceDatabase<object>) => {
       for (const [_id, change] of Object.entries(changes)) await list.put({ _id, ...(await list.get(_id)), ...change });
     };
