@@ -3,7 +3,7 @@
  * that has come after the erasure is never turned away, and its words are stored. A long run tries more stories.
  */
 
-import { afterEach, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { applyUpdate, encodeStateAsUpdate } from 'yjs';
 import { SeededRandom } from '../../simulation/random.ts';
 import { systemClock } from '../../src/core/runtime/system-clock.ts';
@@ -245,6 +245,43 @@ it('takes no text from a node that has not heard of the purge, and gives it none
   expect([fresh.read(), old.read()]).toEqual(['', 'secret']);
   fresh.close();
   expect([await outcomeOf(lagging.edit('home', { doc: fresh.doc })), fresh.read()]).toEqual([1013, '']);
+});
+
+describe.each(['purged', 'written without its state'])('an old tab of a text that was %s', (way) => {
+  async function twoTabs() {
+    const { app, edit, stored } = await open({ limits });
+    const old = edit('home', { isTab: true });
+    expect(await outcomeOf(old)).toBe('synced');
+    old.text.insert(0, 'SECRET');
+    await expect.poll(async () => (await stored('home')).text, soon).toBe('SECRET');
+    old.provider.disconnect();
+    const erase = async () => {
+      const { _rev } = await stored('home');
+      if (way === 'purged') await app.request('POST', '/pages/_purge', { home: [_rev] });
+      else await app.request('PUT', '/pages/home', { _rev, text: '', yjs: null });
+      return (await stored('home')).text ?? '';
+    };
+    // The node adds a version when its last editor has left.
+    await expect.poll(erase, soon).toBe('');
+    const fresh = edit('home', { isTab: true });
+    expect(await outcomeOf(fresh)).toBe('synced');
+    return { fresh, old };
+  }
+
+  it('is closed although a new tab has told it of the erasure', async () => {
+    const { old } = await twoTabs();
+    old.provider.connect();
+    expect(await outcomeOf(old)).toBe(4404);
+  });
+
+  it('gets the new tab closed at the first key that follows its words', async () => {
+    const { fresh, old } = await twoTabs();
+    const codes: number[] = [];
+    fresh.provider.once('closed', ({ code }) => codes.push(code));
+    old.provider.connectBc();
+    fresh.text.insert(3, '!');
+    await expect.poll(() => codes, soon).toEqual([4404]);
+  });
 });
 
 it('takes no text from a node of its cluster that still has a replaced database', async () => {

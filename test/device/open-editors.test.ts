@@ -331,6 +331,22 @@ describe('a live editor that was away', () => {
     expect(atob((await remote.get('a'))!.yjs)).not.toContain('tercet:databases');
   });
 
+  it("goes on with a device's text that has followed an erasure, and has sent a key since", async () => {
+    const { lone, person, remote } = await scene();
+    const ben = await person();
+    ben.text.replace('tea SECRET');
+    await ben.send();
+    const provider = await connectEditor(lone, ben.text.doc);
+    provider.disconnect();
+    await remote.update('a', (page) => ({ ...page!, text: 'tea', yjs: null as never }));
+    await expect.poll(() => String(ben.text.shared), soon).toBe('tea');
+    ben.text.shared.insert(0, 'hot ');
+    await ben.send();
+    expect(await outcomeOfReturn(provider)).toBe('synced');
+    const { text, yjs } = (await remote.get('a'))!;
+    expect([text, atob(yjs).includes('SECRET')]).toEqual(['hot tea', false]);
+  });
+
   it("is closed too if it shows a device's text, which gets no version from connecting", async () => {
     const { backUp, lone, person, restore, stored } = await scene();
     const ben = await person();

@@ -8,9 +8,10 @@ import { type Doc, encodeStateVector } from 'yjs';
 import { limits as nodeLimits } from '../../core/config/config.ts';
 import { exceedsJsonDepth } from '../../core/document/json/nesting.ts';
 import {
+  areRivalDatabaseStamps,
   type DatabaseStamps,
   encodeDatabaseStamps,
-  findStampsOfReplacedDatabases,
+  findReplacedStamps,
   splitOffDatabaseStamps,
 } from '../../core/document/text/database-stamps.ts';
 import type { YjsUpdateFragments } from '../../core/document/text/split-updates.ts';
@@ -81,6 +82,7 @@ interface EditedDocument {
   readonly awareness: Awareness;
   /** Whether some edits wait for others that the document lacks. */
   readonly hasPendingEdits: boolean;
+  readonly erasuresStamp: number;
   hasInferredEditSince(known: Uint8Array): boolean;
   isAcrossErasure(known: Uint8Array): boolean;
   bringsErasedEdits(edits: YjsUpdateFragments, known: Uint8Array): boolean;
@@ -104,7 +106,7 @@ export interface EditorConnectionContext {
   readonly limits: LiveEditingLimits;
   readonly countRefusal: (limit: string) => void;
   readonly isLeaving: () => boolean;
-  readonly stamps: DatabaseStamps;
+  readonly stamps: Omit<DatabaseStamps, 'erasures'>;
   readonly mayStampEditors: () => boolean;
   readonly onDefect: (error: unknown) => void;
 }
@@ -118,7 +120,7 @@ export class EditorConnection implements AccessChangeListener {
   readonly clients = new Set<number>();
   /** The edits that the editor had when it connected, as a state vector of Yjs. */
   #stateVector: Uint8Array | undefined;
-  /** The editor has the text of a database that this one has replaced. It may stay if it brings no edits. */
+  /** The editor has the text of a replaced database, or one from before an erasure. It may stay if it brings none of that. */
   #replacedStamps: readonly number[] = [];
   /** The editor gets no edits of the document, because its own ones may have the same words, be erased, or undo a restore. */
   #isSyncWithheld = false;
@@ -181,6 +183,10 @@ export class EditorConnection implements AccessChangeListener {
     if (this.#isSyncWithheld && message[0] === yjsSyncMessageType) return;
     if (this.#socket.bufferedAmount > this.#context.limits.unreadBytesMax) this.#socket.terminate();
     else this.#socket.send(message);
+  }
+
+  get #stamps(): DatabaseStamps {
+    return { ...this.#context.stamps, erasures: this.#context.liveDocument.erasuresStamp };
   }
 
   get isAcceptingMessages(): boolean {
@@ -296,13 +302,13 @@ export class EditorConnection implements AccessChangeListener {
     this.#checkSummaryLength(stateVector);
     const { known, stamps } = splitOffDatabaseStamps(stateVector);
     this.#stateVector = known;
-    this.#replacedStamps = findStampsOfReplacedDatabases(stamps, this.#context.stamps);
+    this.#replacedStamps = findReplacedStamps(stamps, this.#stamps);
     // One byte is the state vector of an empty text.
     const mayNotFit = () =>
       known.length > 1 && (liveDocument.hasInferredEditSince(known) || liveDocument.isAcrossErasure(known));
-    const isOfReplacedDatabase = this.#replacedStamps.length > 0;
-    if (isOfReplacedDatabase) this.#askForStamps();
-    this.#isSyncWithheld = isOfReplacedDatabase || (!this.#hasSentSyncResponse && mayNotFit());
+    const isOld = this.#replacedStamps.length > 0;
+    if (isOld) this.#askForStamps();
+    this.#isSyncWithheld = isOld || (!this.#hasSentSyncResponse && mayNotFit());
     return this.#isSyncWithheld ? undefined : this.#sendSyncResponse(known);
   }
 
@@ -312,22 +318,22 @@ export class EditorConnection implements AccessChangeListener {
   }
 
   #sendSyncResponse(known: Uint8Array): Promise<void> {
-    const { liveDocument, stamps } = this.#context;
+    const { liveDocument } = this.#context;
     return liveDocument.betweenChanges(() => {
       this.#isSyncWithheld = false;
       // The editor also gets the stamps that were stored with the text.
       const stored = splitOffDatabaseStamps(encodeStateVector(liveDocument.doc)).stamps;
-      this.#sendStamps(findStampsOfReplacedDatabases(stored, stamps));
+      this.#sendStamps(findReplacedStamps(stored, this.#stamps));
       this.send(encodeYjsSyncResponse(known, liveDocument.doc));
     }, this);
   }
 
-  /** Also retires the editor's stamps of replaced databases. */
+  /** Also retires the editor's replaced stamps. */
   #sendStamps(stored: readonly number[] = []): void {
-    const { mayStampEditors, stamps } = this.#context;
     const replaced = [...new Set([...this.#replacedStamps, ...stored])];
     this.#replacedStamps = [];
-    if (mayStampEditors()) this.send(encodeYjsUpdateMessage(encodeDatabaseStamps(stamps, replaced)));
+    if (this.#context.mayStampEditors())
+      this.send(encodeYjsUpdateMessage(encodeDatabaseStamps(this.#stamps, replaced)));
   }
 
   /** A provider does not pass on the edits that it gets from another tab. Later keys may follow them, and would then wait unnoticed. */
@@ -375,26 +381,25 @@ export class EditorConnection implements AccessChangeListener {
 
   /** @param isSyncResponse whether the editor answers the request for everything that the document lacks */
   async #edit(update: Uint8Array, isSyncResponse: boolean): Promise<void> {
-    const { isLeaving, liveDocument, stamps } = this.#context;
+    const { isLeaving, liveDocument } = this.#context;
     // No other node would copy these edits.
     if (isLeaving()) return this.close(editorWebSocketCloseCodes.stopping, nodeLeavingWebSocketCloseReason);
     const edits = await scheduleYjsUpdateSplitJob([update], this.tenant, 'splitYjsUpdatesOfEditor');
     this.#checkSummaryLength(edits.snapshot);
-    const replaced = findStampsOfReplacedDatabases(edits.leftOut, stamps);
+    const replaced = edits.leftOut.size > 0 ? findReplacedStamps(edits.leftOut, this.#stamps) : [];
     if (replaced.length > 0) this.#replacedStamps = replaced;
-    const isOfReplacedDatabase = this.#replacedStamps.length > 0;
-    if (isSyncResponse && this.#isAskedForStamps) {
-      this.#isAskedForStamps = false;
-      // Other editors send the missing edits themselves.
-      if (!isOfReplacedDatabase) return;
-    }
+    const isLaterResponse = isSyncResponse && this.#isAskedForStamps;
+    if (isLaterResponse) this.#isAskedForStamps = false;
+    // Other editors send the missing edits themselves.
+    if (isLaterResponse && this.#replacedStamps.length === 0) return;
     // Each editor answers when it connects, also one who may only read.
     const mayBeKnown = isSyncResponse || replaced.length > 0 || this.#mayWrite === 'unknown';
     if (mayBeKnown && (await liveDocument.has(edits, this))) {
       if (replaced.length > 0 && !this.#isSyncWithheld) this.#sendStamps();
       return;
     }
-    if (isOfReplacedDatabase) return this.close(editorWebSocketCloseCodes.gone, replacedReason);
+    const reason = this.#reasonAgainstStamps(edits, isLaterResponse);
+    if (reason !== undefined) return this.close(editorWebSocketCloseCodes.gone, reason);
     const known = isSyncResponse ? this.#stateVector : undefined;
     if (known !== undefined && liveDocument.bringsErasedEdits(edits, known))
       return this.close(editorWebSocketCloseCodes.gone, erasedWebSocketCloseReason);
@@ -404,6 +409,17 @@ export class EditorConnection implements AccessChangeListener {
     if (this.#unsentRefusal === undefined || isFormattingCleanupOnly(liveDocument.doc, edits)) return;
     this.send(encodeEditRefusalMessage(this.#unsentRefusal));
     this.#unsentRefusal = undefined;
+  }
+
+  /** An editor without the record of an erasure is judged by its state vector, and one that has only typed may have seen a purge of other leaves. */
+  #reasonAgainstStamps({ provenance }: YjsUpdateFragments, isLaterResponse: boolean): string | undefined {
+    if (this.#replacedStamps.length === 0) return undefined;
+    const { liveDocument } = this.#context;
+    const { erasures } = this.#stamps;
+    if (!this.#replacedStamps.every((stamp) => areRivalDatabaseStamps(stamp, erasures))) return replacedReason;
+    const mayFit =
+      provenance.isOnlyTyped || (this.#stateVector !== undefined && liveDocument.isAcrossErasure(this.#stateVector));
+    return mayFit && !isLaterResponse ? undefined : erasedWebSocketCloseReason;
   }
 
   async #checkWritePermission(): Promise<void> {

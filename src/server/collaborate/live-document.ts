@@ -22,6 +22,7 @@ import {
   encodeStateAsUpdate,
   snapshot,
 } from 'yjs';
+import { databaseStampOf } from '../../core/document/text/database-stamps.ts';
 import type { LostWords } from '../../core/document/text/lost-words.ts';
 import { lacksRichTextFlag } from '../../core/document/text/rich-text.ts';
 import { needsRichTextRepair } from '../../core/document/text/rich-text-join.ts';
@@ -32,8 +33,9 @@ import {
   predatesTextErasureOrDeletion,
 } from '../../core/document/text/text-erasures.ts';
 import { hasInferredTextEditSince } from '../../core/document/text/text-provenance.ts';
-import { yjsClientIdRangeSize } from '../../core/document/text/yjs-snapshots.ts';
+import { yjsAuthorCategoryOf, yjsClientIdRangeSize } from '../../core/document/text/yjs-snapshots.ts';
 import { failure, TercetError } from '../../core/errors/errors.ts';
+import { sha256Digest128 } from '../../core/runtime/digest.ts';
 import { sleepOnClock } from '../../core/runtime/sleep.ts';
 import type { Tenant } from '../../core/runtime/time-slices.ts';
 import { awaitWithTimeout } from '../../core/runtime/timeouts.ts';
@@ -318,6 +320,12 @@ export class LiveDocument {
   isAcrossErasure(known: Uint8Array): boolean {
     const [own, other] = [this.doc.store.clients, decodeStateVector(known)];
     return predatesTextErasureOrDeletion(other, own) || predatesTextErasureOrDeletion(own, other);
+  }
+
+  get erasuresStamp(): number {
+    const authors = [...this.doc.store.clients.keys()].filter((author) => yjsAuthorCategoryOf(author) === 'erasure');
+    const parts = { place: String(this.#context.stamp()), name: this.id, origin: authors.sort().join() };
+    return databaseStampOf(parts, sha256Digest128);
   }
 
   /** What a person has typed without a connection is no part of an erased text, unless it comes with such a part. */

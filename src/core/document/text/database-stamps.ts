@@ -11,6 +11,9 @@
  *     this name in the cluster of a restored backup       the same, in another cluster
  *     any other address                                   a database that may replicate with this one, or from which an app copies
  *
+ * A second stamp has the document as its address, and its erasures as its origin. An old tab gets the record of an erasure from a new
+ * one (text-erasures.ts), and only this stamp then shows that its text is older.
+ *
  * If an editor has no edits that this database lacks, the node retires the stamps of replaced ones, by a second entry of their authors.
  * A stamp is no edit, so neither a node nor `SharedText` stores one. An app or a device of 0.5.0 may do so.
  */
@@ -48,24 +51,26 @@ export interface DatabaseStamps {
   readonly own: number;
   /** Has the database's address in the other cluster whose backup was restored, or else the own one. */
   readonly source: number;
+  /** The second stamp. */
+  readonly erasures: number;
 }
 
 /** Leaves out the retired ones. @param clocks a state vector */
-export function findStampsOfReplacedDatabases(
+export function findReplacedStamps(
   clocks: ReadonlyMap<number, number>,
-  { own, source }: DatabaseStamps,
+  { erasures, own, source }: DatabaseStamps,
 ): readonly number[] {
-  const isReplaced = (stamp: number) => areRivalDatabaseStamps(stamp, own) || areRivalDatabaseStamps(stamp, source);
+  const isReplaced = (stamp: number) => [own, source, erasures].some((each) => areRivalDatabaseStamps(stamp, each));
   return [...clocks].flatMap(([author, clock]) => (clock === 1 && isReplaced(author) ? author : []));
 }
 
-/** An update that gives an editor the stamp of this database, and retires those of replaced ones. */
-export function encodeDatabaseStamps({ own }: DatabaseStamps, replaced: readonly number[]): Uint8Array {
+/** An update that gives an editor the present stamps, and retires replaced ones. */
+export function encodeDatabaseStamps({ erasures, own }: DatabaseStamps, replaced: readonly number[]): Uint8Array {
   const doc = new Doc();
-  for (const author of [own, ...replaced.slice(0, retiredAtOnceMax)]) {
+  for (const author of [own, erasures, ...replaced.slice(0, retiredAtOnceMax)]) {
     doc.clientID = author;
     doc.getMap(stampsName).set(String(author), true);
-    if (author !== own) doc.getMap(stampsName).set(`${author} retired`, true);
+    if (replaced.includes(author)) doc.getMap(stampsName).set(`${author} retired`, true);
   }
   return encodeStateAsUpdate(doc);
 }
