@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { openNode } from '../../src/node.ts';
-import { type Schema, SchemaError } from '../../src/sdk/client/client.ts';
+import { type Doc, type Schema, SchemaError } from '../../src/sdk/client/client.ts';
 import { collect } from '../client/scene.ts';
 import { idsIn, LoneNode } from './lone-node.ts';
 import type { Note } from './world.ts';
@@ -168,4 +168,77 @@ it('moves a document to a view, by the schema of that view', async () => {
   await expect(notes.move('a', device.database<Note>(to.name))).rejects.toThrow('needs n');
   await notes.move('a', device.database(to.name, { schema: requiring('text') }));
   expect(await to.remote.get('a')).toMatchObject({ text: 'a' });
+});
+
+const stored = [
+  { _id: 'old', type: 'card', name: 'a', look: { size: 1 } },
+  { _id: 'new', type: 'card', title: 'a', archived: false, look: { size: 1, color: 'red' } },
+  { _id: 'other', type: 'list', title: 'b', archived: true, look: { size: 2, color: 'blue' } },
+];
+type Card = { type: string; name?: string; title?: string; archived?: boolean; look: object };
+const upgrade = ({ name, ...card }: Doc<Card>) => ({
+  archived: false,
+  title: name!,
+  ...card,
+  look: { color: 'red', ...card.look },
+});
+
+async function oldAndNewCards() {
+  const name = `d${crypto.randomUUID()}`;
+  await world.client.createDatabase(name);
+  await world.client.database(name).bulk(stored);
+  return name;
+}
+
+it.each<[object, string[]]>([
+  [{ archived: false }, ['new', 'old']],
+  [{ type: 'card', title: { $gte: 'a', $lt: 'b' } }, ['new', 'old']],
+  [{ 'look.color': 'red' }, ['new', 'old']],
+  [{ look: { size: 1, color: { $in: ['red'] } } }, ['new', 'old']],
+  [{ $and: [{ $or: [{ title: 'a' }, { type: 'none' }] }], $or: [{ archived: false }] }, ['new', 'old']],
+  [{ $not: { archived: true } }, ['new', 'old']],
+  [{ archived: { $not: { $eq: true } } }, ['new', 'old']],
+  [{ $nor: [{ archived: true }, { title: 'b' }] }, ['new', 'old']],
+  [{ $not: { $nor: [{ title: 'a' }] } }, ['new', 'old']],
+  [{ _id: { $gt: 'new' }, archived: false }, ['old']],
+  [{ title: 'c' }, []],
+])('shows the documents that match %j after their upgrade, and syncs none whose value fails', async (selector, ids) => {
+  const { notes } = world.phone(await oldAndNewCards(), { selector, upgrade } as never);
+  await notes.synced();
+  expect([await idsIn(notes), notes.sync.isLoading, await notes.get('other')]).toEqual([ids, false, undefined]);
+});
+
+it('loads the old documents of an open view when a later call gives the upgrade', async () => {
+  const name = await oldAndNewCards();
+  const { device, notes } = world.phone(name, { selector: { archived: false } } as never);
+  await notes.synced();
+  expect([await idsIn(notes), await notes.get('old')]).toEqual([['new'], undefined]);
+  device.database<Card>(name, { selector: { _id: 'none' }, upgrade });
+  expect(notes.sync.isLoading).toBe(true);
+  await notes.ready();
+  expect([await idsIn(notes), notes.sync.isLoading]).toEqual([['new', 'old'], false]);
+});
+
+it.each([{ $or: 1 }, { $not: 1 }, { n: { $near: 1 } }])(
+  'is denied the selector %j with an upgrade',
+  async (selector) => {
+    const { notes } = world.phone(await oldAndNewCards(), { selector, upgrade } as never);
+    await expect.poll(() => notes.sync.state).toBe('denied');
+  },
+);
+
+it('names the document in the error of an upgrade, also if the app throws one object each time', async () => {
+  const fault = new RangeError('a fault of the app');
+  const { notes } = world.phone((await database()).name, {
+    upgrade(note) {
+      if (note.n! > 1) throw fault;
+      return note;
+    },
+  });
+  await notes.synced();
+  await expect(collect(notes.all())).rejects.toBe(fault);
+  expect(fault.message).toBe('The upgrade of "2" failed: a fault of the app');
+  await expect(notes.get('3')).rejects.toBe(fault);
+  expect(fault.message).toBe('The upgrade of "3" failed: a fault of the app');
+  expect(fault.stack).toContain(fault.message);
 });

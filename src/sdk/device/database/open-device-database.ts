@@ -26,6 +26,7 @@ import { replayJournaledDraftSaves } from './draft-save-journal.ts';
 import { validateAndSerializeDocument } from './input-checks.ts';
 import { claimAnonymousDatabase, databaseNameAfterSignIn } from './pending-databases.ts';
 import type { DeviceSharingManager } from './sharing.ts';
+import { selectorTextWithMissingFields } from './synced-selector.ts';
 
 /** The parts that all databases of a device share. */
 export interface DeviceComponents
@@ -102,7 +103,9 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
           `"${this.name}" is open with another "${name}". Give all calls the same, or close it first.`,
         );
     for (const name of given) Object.assign(this.#options, { [name]: options[name] });
-    this.#widen([JSON.stringify(options.selector) ?? ''], added.length > 0);
+    // An `upgrade` also counts for the views of earlier calls.
+    const selectors = [...this.views, options].map(({ selector }) => this.#syncedSelectorText(selector));
+    this.#widen(selectors, added.length > 0);
   }
 
   /** Begins again, for the present user. */
@@ -241,7 +244,12 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
           { content_type: contentType, digest, length, stub: true },
         ]),
       );
-    return this.#options.upgrade?.(document) ?? document;
+    try {
+      return this.#options.upgrade?.(document) ?? document;
+    } catch (error) {
+      if (error instanceof Error) nameDocumentInUpgradeError(error, id);
+      throw error;
+    }
   }
 
   /** As {@link documentOf}, for an edit that may be a deletion. */
@@ -274,7 +282,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     if (isFull || lost || this.#components.newNames.has(this.givenName)) return false;
     // Another tab may report `synced` before this one has read its pull.
     const isConnected = ['connecting', 'syncing', 'synced'].includes(this.#reportedStatus.state);
-    return isConnected && !hasSyncedSelectors(this.#facts, [JSON.stringify(selector) ?? '']);
+    return isConnected && !hasSyncedSelectors(this.#facts, [this.#syncedSelectorText(selector)]);
   }
 
   status(): Omit<SyncStatus<Body>, 'isLoading'> {
@@ -317,6 +325,11 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     };
     this.#refused.set(version, refused);
     return refused;
+  }
+
+  #syncedSelectorText(selector: object | undefined): string {
+    const text = JSON.stringify(selector) ?? '';
+    return this.#options.upgrade ? selectorTextWithMissingFields(text) : text;
   }
 
   /** Syncs the documents of further selectors too. Any tab may be the one that syncs, so all learn of them. */
@@ -406,6 +419,20 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     this.#reportedStatus = loopStatus;
     this.notify([]);
   }
+}
+
+/** The app may catch its own error, so the object stays. It may be frozen, or be thrown again for another document. */
+function nameDocumentInUpgradeError(error: Error, id: string): void {
+  const { message, stack } = error;
+  const named = `The upgrade of "${id}" failed: ${String(message).replace(/^The upgrade of ".*?" failed: /s, '')}`;
+  Reflect.set(error, 'message', named);
+  // Node prints only the stack, which has a copy of the message.
+  if (stack)
+    Reflect.set(
+      error,
+      'stack',
+      stack.replace(message, () => named),
+    );
 }
 
 function hasSyncedSelectors({ isFilled = false, selectors = [''] }: DeviceSyncMetadata, wanted: readonly string[]) {
