@@ -276,6 +276,48 @@ describe('a merge', () => {
     expect(mergeOfActs(before, act, act)).toEqual([]);
   });
 
+  it.each<[string, Act['act'], string[]]>([
+    ['a format in the tail', (ben) => bold(ben, 12, 3), ['<bold>ham']],
+    ['a link in the tail', (ben) => link(ben, 8, '/and'), [`${linkTag('/and')}and`]],
+    ['a format in the head', (ben) => bold(ben, 0, 3), []],
+    ['a format that is taken back', (ben) => [0, 1].map(() => bold(ben, 12, 3)), []],
+  ])('names what a split by Enter loses of %s', (_, act, lost) => {
+    const ann = writePlan(openText('Ann'));
+    addHam(ann);
+    const before = ann.draft.value!;
+    const ben = openText('Ben', before);
+    editInTiptap(ann.doc, [1, 8], pressEnter);
+    act(ben);
+    const sides = [ann.draft.value, ben.draft.value] as const;
+    // The order decides whether Yjs deletes the markers that are left without letters.
+    for (const merged of [mergeOf(before, ...sides), mergeOf(before, sides[1], sides[0])]) {
+      ben.draft.change(merged);
+      for (const clashes of [clashesIn(merged), clashesOf(ben)])
+        expect(clashes).toEqual(lost.map((words) => ['', words]));
+    }
+  });
+
+  it('names a format that a split by Enter cuts in two', () => {
+    const { ann, before, ben } = apart();
+    editInTiptap(ann.doc, [1, 4], pressEnter);
+    bold(ben, 0, 7);
+    const clashes = clashesIn(mergeOf(before, ann.draft.value, ben.draft.value));
+    knownDefect(() => expect(clashes).toHaveLength(1));
+  });
+
+  it('names no format that the person who split the block had seen, and brings no removed clash back', () => {
+    const { ann, before, ben } = apart();
+    bold(ben, 4, 3);
+    const eve = openText('Eve', ben.draft.value);
+    for (const { doc } of [ann, eve]) editInTiptap(doc, [1, 4], pressEnter);
+    editInTiptap(ben.doc, [0, 4], typing('s'));
+    expect(clashesIn(mergeOf(before, eve.draft.value, ben.draft.value))).toEqual([]);
+    ann.draft.change(mergeOf(before, ann.draft.value, ben.draft.value));
+    expect(clashesOf(ann)).toEqual([['', '<bold>tea']]);
+    ann.doc.getMap('clashes').clear();
+    expect(clashesIn(mergeOf(before, ann.draft.value, ben.draft.value))).toEqual([]);
+  });
+
   it('names no tick that the other side had made too', () => {
     expect(mergeOfActs(makeTask, (ann) => [tick, replaceBlock].map((step) => step(ann)), tick)).toEqual([]);
   });
@@ -461,6 +503,19 @@ describe.each([true, false])('live editing (history: %s)', (history) => {
     await expect.poll(() => String(blocksOf(ben.doc)), soon).toContain('heading');
     slowBen.send();
     await expectEverywhere([['', '<bold>']]);
+  });
+
+  it('names the format of an editor that returns after Enter has moved its words', async () => {
+    const { ann, ben, world } = await together();
+    ben.provider.disconnect();
+    editInTiptap(ann.doc, [1, 4], pressEnter);
+    bold(ben, 4, 3);
+    editInTiptap(ben.doc, [0, 4], typing('s'));
+    await expect.poll(() => world.stored('a'), soon).toMatchObject({ text: 'Plan\nBuy \ntea' });
+    ben.provider.connect();
+    await expect.poll(async () => (await world.stored('a')).text, soon).toMatch(/^Plans/);
+    const clashes = clashesIn(await world.stored('a'));
+    knownDefect(() => expect(clashes).toHaveLength(1));
   });
 
   it('keeps the words when the editor that has replaced the block returns', async () => {

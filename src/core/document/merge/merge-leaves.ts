@@ -118,7 +118,7 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   if (live.length > 1 && sides.length < 2) return () => ({ kind: 'kept' });
   const chosen = sides.map(({ leaf }) => leaf);
   const chosenBodies = chosen.map((leaf) => bodies[live.indexOf(leaf)]!);
-  const texts = text && planTextFieldMerge(text, chosen, chosenBodies, history);
+  const texts = text && planTextFieldMerge(text, sides, chosenBodies, history);
   const dropped = tombstones.flatMap(({ vector }) => vector.dropped ?? []);
   // Field versions may still show that only one side has written the text. Not so in a save, where `latest` would drop words.
   const byFields = text?.isOfDocument && !history.isSynthetic && planLeafMerge({ ...input, rule: 'merge' });

@@ -95,8 +95,7 @@ function valuesOf(element: XmlElement | XmlText, name: string) {
   return all;
 }
 
-function formatsOf(line: XmlText, { isLost, wasShown }: Join) {
-  const isShown = (piece: ID) => isLost(piece) || wasShown(piece, line._item!.id);
+function spansOf(line: XmlText, isShown: (piece: ID) => boolean) {
   const letters: IdentifiedLetter[] = [];
   const latest = new Map<string, Marker>();
   const spans: (readonly [start: Marker | undefined, end: Marker | undefined])[] = [];
@@ -109,6 +108,29 @@ function formatsOf(line: XmlText, { isLost, wasShown }: Join) {
     latest.set(marker.key, marker);
   }
   for (const marker of latest.values()) spans.push([marker, undefined]);
+  return { letters, spans };
+}
+
+/**
+ * Enter deletes the tail of a line, and writes it anew. The markers of a format there stay in the line, without their letters.
+ * @param wasDeletedWithout whether a side has deleted the letter, and lacks the marker
+ */
+export function findEmptiedFormats(
+  line: XmlText,
+  wasShown: (piece: ID) => boolean,
+  wasDeletedWithout: (letter: ID, marker: ID) => boolean,
+) {
+  const { letters, spans } = spansOf(line, wasShown);
+  return spans.flatMap(([start, end]) => {
+    if (start === undefined || start.value === null) return [];
+    const own = letters.slice(start.at, end?.at);
+    if (own.length === 0 || !own.every((letter) => wasDeletedWithout(letter, start.id))) return [];
+    return tagOf(start.id, start.key, isJsonObject(start.value) ? Object.entries(start.value) : [], own);
+  });
+}
+
+function formatsOf(line: XmlText, { isLost, wasShown }: Join) {
+  const { letters, spans } = spansOf(line, (piece) => isLost(piece) || wasShown(piece, line._item!.id));
   return spans.flatMap(([start, end]) => {
     const lost = [start, end].filter((marker) => marker !== undefined && isLost(marker.id));
     const [first] = lost;

@@ -14,6 +14,7 @@
  */
 
 import {
+  ContentFormat,
   ContentType,
   type Doc,
   getItem,
@@ -38,7 +39,7 @@ import {
   runsOfLetters,
   yjsItemsOf,
 } from './line-letters.ts';
-import { findLostTags, type YjsJoinKnowledge } from './lost-tags.ts';
+import { findEmptiedFormats, findLostTags, type YjsJoinKnowledge } from './lost-tags.ts';
 import { isTextPieceInYjsSnapshot } from './text-pieces.ts';
 import { subtractYjsDeletions, unionYjsDeletions, type YjsDeletions } from './yjs-snapshots.ts';
 
@@ -56,13 +57,29 @@ export interface YjsJoinSide {
 
 /** Reads the words from the sides, because a state without a history may lack the contents of its deleted blocks. */
 export function findWordsLostInJoin(joined: Doc, sides: readonly YjsJoinSide[]): readonly LostWords[] {
-  const lost = subtractYjsDeletions(snapshot(joined).ds, unionYjsDeletions(sides.map(({ state }) => state.ds)));
+  const deleted = snapshot(joined).ds;
+  const lost = subtractYjsDeletions(deleted, unionYjsDeletions(sides.map(({ state }) => state.ds)));
   const hadDeleterSeen = (id: ID, block: ID) =>
     sides.some(({ state }) => isDeleted(state.ds, block) && isTextPieceInYjsSnapshot(state, { id }));
+  const wasDeletedWithout = (letter: ID, id: ID) =>
+    sides.some(({ state }) => isDeleted(state.ds, letter) && !isTextPieceInYjsSnapshot(state, { id }));
+  const isNew = (id: ID) => sides.some(({ state }) => !isTextPieceInYjsSnapshot(state, { id }));
   return sides.flatMap(({ doc, state }) => {
     const wasShown = (id: ID) => isTextPieceInYjsSnapshot(state, { id }) && !isDeleted(state.ds, id);
-    return findLostWords(doc, lost, { joined, hadDeleterSeen, wasShown });
+    const emptied = linesWithMarker(doc, (id) => wasShown(id) && isNew(id))
+      .filter((line) => !isDeleted(deleted, line._item!.id))
+      .flatMap((line) => findEmptiedFormats(line, wasShown, wasDeletedWithout));
+    return [...findLostWords(doc, lost, { joined, hadDeleterSeen, wasShown }), ...emptied];
   });
+}
+
+function linesWithMarker(doc: Doc, isWanted: (marker: ID) => boolean): readonly XmlText[] {
+  const lines = new Set<XmlText>();
+  for (const pieces of doc.store.clients.values())
+    for (const piece of pieces)
+      if (piece instanceof Item && piece.content instanceof ContentFormat && isWanted(piece.id))
+        if (piece.parent instanceof XmlText && piece.parent._item) lines.add(piece.parent);
+  return [...lines];
 }
 
 export function findLostWords(doc: Doc, lost: YjsDeletions, known: YjsJoinKnowledge): readonly LostWords[] {

@@ -17,10 +17,13 @@ import {
   omitTextFields,
   pickTextFields,
 } from './text-merge.ts';
+import { mayDoubleUpgradedWords, withoutReplacedDefaults } from './upgraded-texts.ts';
 
 export const textMergeFunctions = {
   findTextMergeAncestry,
   withoutAbsorbedAncestors,
+  withoutReplacedDefaults,
+  mayDoubleUpgradedWords,
   haveSameTextAndEdits,
   candidateSideSetsToMerge: leafSubsetsToTryMerging,
   isTextFieldMergeable,
