@@ -7,7 +7,7 @@ import { messageSync } from 'y-websocket';
 import { applyUpdate, Doc, encodeStateAsUpdate, type XmlElement } from 'yjs';
 import { listConcurrentLineEdits } from '../../src/core/document/text/concurrent-line-edits.ts';
 import { disableTextHistory, dropUnwantedTextHistory } from '../../src/core/document/text/history-setting.ts';
-import { attachCrdtState } from '../../src/core/document/text/shared-text.ts';
+import { attachCrdtState, yjsDocHasAllEditsOf } from '../../src/core/document/text/shared-text.ts';
 import { sha256Digest128 as digest } from '../../src/core/runtime/digest.ts';
 import { SharedText } from '../../src/sdk/device/text/text.ts';
 import { LoneNode } from '../device/lone-node.ts';
@@ -475,7 +475,8 @@ describe.each([true, false])('live editing (history: %s)', (history) => {
       async (_, { act, before, lost }) => {
         const { ann, ben, storedHeading, world } = await together();
         before?.(ann);
-        await expect.poll(() => String(blocksOf(ben.doc)), soon).toBe(String(blocksOf(ann.doc)));
+        // Blocks that read alike do not tell that an attribute has come and gone.
+        await expect.poll(() => yjsDocHasAllEditsOf(ben.doc, ann.doc), soon).toBe(true);
         const [{ provider }, online] = away === 'Ann' ? [ann, ben] : [ben, ann];
         provider.disconnect();
         replaceBlock(ann);
