@@ -23,7 +23,7 @@ class Story {
   readonly deeds: Deed[] = [];
   readonly atNode = new Set<Deed>();
   readonly random: SeededRandom;
-  /** All documents begin as one seed without `col`, which the apps of Anna and Cleo add. Nobody deletes them. */
+  /** All documents begin as one seed without `col`, which the apps of Anna and Cleo add. Each deletion is undone at once. */
   readonly hasUpgrade: boolean;
 
   constructor(seed: number, hasUpgrade: boolean) {
@@ -78,6 +78,10 @@ async function personOf(story: Story, who: string, database: string, isNew: bool
     } else if (!hasUpgrade && random.chance(0.2)) {
       await cards.remove(card);
       did(id, undefined);
+    } else if (hasUpgrade && !conflict && random.chance(0.2)) {
+      story.lines.push(`${who} deletes ${id}, and undoes that`);
+      await cards.remove(card);
+      await cards.save(card, {});
     } else if (conflict && random.chance(0.5)) {
       const { document, rev } = random.pick(conflict.sides);
       story.lines.push(`${who} resolves the conflict of ${id}`);
@@ -161,7 +165,7 @@ describe.each(databases)('under %j', (settings) => {
   const seeds = [...new Set([...drawn, ...findings.filter((seed) => seed >= first && seed < first + 1_000)])];
   it.each(seeds)('no deed of a person is silently gone in story %i', (seed) => tell(settings, seed));
   if (settings.resolver ?? settings.fields)
-    it.each(drawn.slice(0, sizeOfRun(6, 300)))('no default of an upgrade stands against a person in story %i', (seed) =>
+    it.each(drawn.slice(0, sizeOfRun(6, 300)))('no upgrade or undo stands against a person in story %i', (seed) =>
       tell(settings, seed, true),
     );
 });

@@ -88,6 +88,14 @@ describe.each(databases)('under %j', (settings) => {
     expect((await sidesAfter(ben, cleo)).map(({ title }) => title).sort()).toEqual(['oat milk', 'soy milk']);
   });
 
+  it('a value that the old app has removed does not return under its new name without a conflict', async () => {
+    const { name, person, sidesAfter } = await household({ name: 'milk' }, renames);
+    const [ben, cleo] = [await world.person(name), await person()];
+    await ben.edit(() => ({ name: undefined }) as Card);
+    await cleo.edit(() => ({ votes: 2 }));
+    expect(await sidesAfter(ben, cleo)).toEqual([{ col: 'none', title: 'milk', votes: 2 }, {}]);
+  });
+
   it('a person who keeps a side of the old shape takes no value back', async () => {
     const { name, person, set, sidesAfter } = await household({ labels: ['a'] }, addsDefault);
     const [ben, cleo] = [await world.person(name), await person()];

@@ -47,18 +47,19 @@ export function countsOf(
   return joined === noDocument ? undefined : { ...joined.vector, body: canonicalStoredJson(joined.value) };
 }
 
-/** A side with the counts of tombstones. It is the same object if they add nothing. */
+/**
+ * A side with the counts of a tombstone. It is the same object if they add nothing.
+ * @param addsFields whether the side also gets the counters and sets that it has never had
+ */
 export function withCounts<Side extends VersionedField>(
   side: Side,
-  tombstones: readonly FieldVersions[],
+  tombstone: FieldVersions,
   rules: FieldRules | undefined,
+  { addsFields = true } = {},
 ): Side {
-  const scope = documentRuleScope(rules);
   // Somebody who has created the id apart from the deleted document has not edited that document.
-  const related = tombstones
-    .filter(({ counts }) => counts)
-    .filter((each) => knowsBirthOf(each, side.vector) || knowsBirthOf(side.vector, each));
-  return related.map(readCounts).reduce<Side>((own, other) => joinCounts(own, other, scope), side);
+  const isRelated = tombstone.counts && (knowsBirthOf(tombstone, side.vector) || knowsBirthOf(side.vector, tombstone));
+  return isRelated ? joinCounts(side, readCounts(tombstone), documentRuleScope(rules), addsFields) : side;
 }
 
 /** Whether the leaf comes from another deletion than this tombstone, or may do so by a history that is forgotten. */
@@ -101,10 +102,15 @@ function readCounts({ counts }: FieldVersions): VersionedField {
 }
 
 /** A field that `own` has removed, or whose tally has begun anew, stays as it is. */
-function joinCounts<Own extends VersionedField>(own: Own, other: VersionedField, scope: FieldRuleScope): Own {
+function joinCounts<Own extends VersionedField>(
+  own: Own,
+  other: VersionedField,
+  scope: FieldRuleScope,
+  addsFields = true,
+): Own {
   const { value, vector } = other;
-  if (!scope.hasTallies) return own;
   const isNew = own.value === undefined && own.vector.heads.length === 0;
+  if (!scope.hasTallies || (isNew && !addsFields)) return own;
   if (!isJsonObject(value)) {
     if (!isTallyable(scope.rule, value) || !isTallyOfValue(vector.tally, value)) return own;
     const joined = isNew ? other : joinTalliedFields([own, other], scope.rule)[0]!;
@@ -114,7 +120,7 @@ function joinCounts<Own extends VersionedField>(own: Own, other: VersionedField,
   if (!isNew && !isJsonObject(own.value)) return own;
   const changed = Object.keys(value).flatMap((name) => {
     const inner = versionedSubfieldOf(own, name);
-    const joined = joinCounts(inner, versionedSubfieldOf(other, name), scope.inside(name));
+    const joined = joinCounts(inner, versionedSubfieldOf(other, name), scope.inside(name), addsFields);
     return joined === inner ? [] : [[name, joined] as const];
   });
   if (changed.length === 0) return own;

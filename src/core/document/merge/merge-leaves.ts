@@ -64,6 +64,7 @@ import {
   readStoredFieldVersions,
   withInitialFieldVersions,
 } from './traced-field-versions.ts';
+import { hasUpgradeOfRemovedField } from './upgrade-writes.ts';
 import { joinWriteTimes, withWriteTimes } from './write-times.ts';
 import { supersededDefaultsAmong } from './yielding-roots.ts';
 
@@ -115,7 +116,7 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   const ruled = history.rules && comparable.length > 0 ? withRules(comparable, history) : comparable;
   const sides = ruled.map((side) => withDeletedCounts(side, counted, history));
   if (live.length < 2 && !sides[0]?.hasDeletedCounts) return () => ({ kind: 'settled' });
-  if (live.length > 1 && sides.length < 2) return () => ({ kind: 'kept' });
+  if ((live.length > 1 && sides.length < 2) || hasUpgradeOfRemovedField(sides)) return () => ({ kind: 'kept' });
   const chosen = sides.map(({ leaf }) => leaf);
   const chosenBodies = chosen.map((leaf) => bodies[live.indexOf(leaf)]!);
   const texts = text && planTextFieldMerge(text, sides, chosenBodies, history);
@@ -149,12 +150,13 @@ function deletionOfAll(
   return { kind: 'merged', revision: revisionOf(parents, next, history) };
 }
 
-/** A document that somebody has written anew must get nothing of the deleted one. */
+/** A document that somebody has written anew must get nothing of the deleted one. An undo of a deletion goes on with its tallies. */
 function withDeletedCounts(side: Side, counted: readonly Tombstone[], { graph, rules }: DocumentHistoryReader): Side {
-  const concurrent = counted.flatMap(({ leaf, vector }) =>
-    wasWrittenAnew(graph, side.leaf.revision, leaf.revision) ? [] : vector,
+  const joined = counted.reduce(
+    (own, { leaf, vector }) =>
+      withCounts(own, vector, rules, { addsFields: !wasWrittenAnew(graph, side.leaf.revision, leaf.revision) }),
+    side,
   );
-  const joined = withCounts(side, concurrent, rules);
   if (joined === side) return side;
   return { ...joined, stored: side.stored === side.vector ? joined.vector : side.stored, hasDeletedCounts: true };
 }

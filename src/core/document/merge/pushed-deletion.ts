@@ -43,7 +43,7 @@ export function checkPushedCounts(
   { rules }: DocumentHistoryReader,
 ): { readonly value: JsonObject; readonly fieldVersions: string | undefined } | undefined {
   const [base] = bases;
-  const counted = base && withCounts(base, [own.vector], rules);
+  const counted = base && withCounts(base, own.vector, rules);
   if (counted === undefined || counted === base) return undefined;
   const edit = { ...counted, descendsFrom: own.descendsFrom };
   const { fieldVersions = '', overwritten } = checkPushedFieldVersions(edit, bases, leaves, () => 'forbidden');

@@ -1,5 +1,5 @@
 /**
- * Records the writes with which a device gives a document a new shape, for edit-field-versions.ts. They are nobody's edit. A field that
+ * Records and reads the writes with which a device gives a document a new shape. They are nobody's edit. A field that
  * an upgrade adds is a *default*, and loses to a person's concurrent value (field-merge.ts):
  *
  *     {qty: 1} ── {qty: 1, color: grey} ── {qty: 2, color: grey}        Cleo's upgrade, and her edit
@@ -10,11 +10,12 @@
  */
 
 import { ownFieldIfJsonObject } from '../json/json-values.ts';
-import { fieldValueComparisonKey } from './field-merge.ts';
+import { fieldValueComparisonKey, findUnseenFieldWrites } from './field-merge.ts';
 import {
   asUpgradeWrite,
   type FieldVersionVector,
   type FieldWriteId,
+  isUpgradeWrite,
   listVersionVectorWriteIds,
   truncateFieldWriteHistory,
   type VersionedField,
@@ -49,4 +50,18 @@ export function vectorAfterUpgrade(
     heads: [asUpgradeWrite(writeId, isDefault ? 'default' : 'change')],
     past: truncateFieldWriteHistory(isDefault ? sources : seen),
   };
+}
+
+/**
+ * Whether a person has removed a field while an upgrade removed it too. The upgrade may have moved its value, and no vector tells
+ * where to. A merge would keep that value, so the sides have to stay in conflict.
+ */
+export function hasUpgradeOfRemovedField(sides: readonly VersionedField[]): boolean {
+  const removals = sides.filter(({ value, vector }) => value === undefined && vector.heads.length > 0);
+  const lacks = (own: VersionedField, other: VersionedField) => findUnseenFieldWrites([own], other)?.heads.length;
+  const meetsPerson = (moved: VersionedField) =>
+    removals.some((other) => !other.vector.heads.some(isUpgradeWrite) && lacks(moved, other) && lacks(other, moved));
+  if (removals.some((each) => each.vector.heads.every(isUpgradeWrite) && meetsPerson(each))) return true;
+  const written = new Set(sides.flatMap(({ vector }) => Object.keys(vector.members ?? {})));
+  return [...written].some((name) => hasUpgradeOfRemovedField(sides.map((side) => versionedSubfieldOf(side, name))));
 }

@@ -38,6 +38,7 @@ import { applyDeviceEdit, canonicalDocumentBodyOf, type DeviceEdit, parentRevisi
 import { applyOwnEdit, changesNothing } from './own-edits.ts';
 import { seenWithOverwrittenValues, seenWithOwnValues, withValuesOf } from './own-values.ts';
 import { reinstateRefusedEdit } from './pulled-documents.ts';
+import { applyRevival } from './revivals.ts';
 import { mergedInto, unrounded } from './save-merge.ts';
 import { upgraded } from './upgraded-parents.ts';
 
@@ -184,7 +185,7 @@ function applyToDocument(entry: DeviceDocumentEntry, saving: DraftSave, context:
     case 'replaces_present':
       return replace(entry, outcome.edit, outcome.present, context);
     case 'follows_deletion':
-      return applyOwnEdit(entry, { ...revivedContent(entry, saving, context), parents: outcome.parents }, context);
+      return revive(entry, outcome.parents, saving, context);
     case 'follows_remembered':
       return applyOwnEdit({ ...entry, versions: [...entry.versions, outcome.remembered] }, outcome.edit, context);
     case 'follows_seen':
@@ -231,14 +232,17 @@ function saveBesideDeletion(
   saving: DraftSave,
   context: DeviceWriteContext,
 ): SaveOutcome | undefined {
-  const { rev, shown } = saving;
-  if (!rev || !documentRuleScope(context.rules).hasTallies || isOwnDeletion(entry)) return undefined;
-  const read = lastSaveIn(entry, saving) ?? (shown?.rev === rev && entry.history.includes(rev) ? shown : undefined);
-  const remembered = versionBeforeDeletion(entry, saving, context) ?? read;
+  if (!saving.rev || !documentRuleScope(context.rules).hasTallies || isOwnDeletion(entry)) return undefined;
+  const remembered = versionBeforeDeletion(entry, saving, context) ?? versionRead(entry, saving);
   const content = remembered && writtenOver(entry, remembered, saving, context);
   // An edit without changes would not keep the document.
   if (!content || content.body === remembered.body) return undefined;
   return { kind: 'follows_remembered', edit: { ...content, parents: [remembered.rev] }, remembered };
+}
+
+function versionRead(entry: DeviceDocumentEntry, saving: DraftSave): SyncedRevision | undefined {
+  const { rev, shown } = saving;
+  return lastSaveIn(entry, saving) ?? (rev && shown?.rev === rev && entry.history.includes(rev) ? shown : undefined);
 }
 
 function shownIfGone({ history }: DeviceDocumentEntry, { rev, shown }: DraftSave): SyncedRevision | undefined {
@@ -262,16 +266,19 @@ function editOf(
 }
 
 /** The save is written over the last version before the deletion, so that the changes of others in that version come back too. */
-function revivedContent(
+function revive(
   entry: DeviceDocumentEntry,
+  parents: readonly RevisionId[],
   saving: DraftSave,
   context: DeviceWriteContext,
-): Omit<DeviceEdit, 'parents'> {
+): Saved {
   const { rev, shown, step, wanted } = saving;
   const last = versionBeforeDeletion(entry, saving, context);
   const attachments = rev && entry.beforeDeletion?.attachments;
   const content = last && writtenOver(entry, last, saving, context);
-  return content ?? { body: unrounded(wanted, shown?.body), attachments, draft: step?.[0] };
+  const edit = { ...(content ?? { body: unrounded(wanted, shown?.body), attachments, draft: step?.[0] }), parents };
+  const deleted = content ? last : versionRead(entry, saving);
+  return deleted ? applyRevival(entry, edit, deleted, context) : applyOwnEdit(entry, edit, context);
 }
 
 function writtenOver(

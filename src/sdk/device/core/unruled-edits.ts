@@ -1,6 +1,6 @@
 /**
  * Makes edits again that a device made before it knew how the database merges, for pulled-batch.ts. Such edits have no tallies and
- * no times, they include the changes of `upgrade`, and in earlier releases two people's equal votes were one revision.
+ * no times, they include the changes of `upgrade` and of an undone deletion, and in earlier releases two people's equal votes were one revision.
  *
  *     base ── 2-a ── 3-b     becomes     base ── 2-c         with the content and the time of 3-b
  *
@@ -14,6 +14,7 @@ import { buildRevisionGraph } from '../../../core/document/graph/revision-graph.
 import { isDefaultRevision } from '../../../core/document/merge/yielding-roots.ts';
 import { parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
 import {
+  blindCut,
   type DeviceDocumentEntry,
   type DeviceWriteContext,
   editDeletedBy,
@@ -37,12 +38,15 @@ export function redoUnruledEdits(
   const edits = graph.nodes.filter(({ revision }) => own.has(revision));
   const deletion = edits[0]?.deleted ? edits.shift() : undefined;
   const last = deletion ? editDeletedBy(entry, deletion) : findRevisionInDeviceEntry(entry, edits[0]?.revision);
-  if (last?.unoffered !== edits.length) return undefined;
+  // The count of unoffered edits begins anew after a deletion, but a blind creation waits as a whole.
+  const isRevived = entry.cut === blindCut && graph.leaves.length === 1 && edits.some(({ deleted }) => deleted);
+  if (!last?.unoffered || (last.unoffered !== edits.length && !isRevived)) return undefined;
   const { parents } = edits.at(-1)!;
   const context = canUpgrade(entry.id, [last, findRevisionInDeviceEntry(entry, parents[0])], given)
     ? given
     : { ...given, upgradedBodyOf: undefined };
-  if (!context.rules && (last.marks || !parents.some((parent) => upgradeOf(entry, parent, context)))) return undefined;
+  const hasNobodysWrites = () => isRevived || parents.some((parent) => upgradeOf(entry, parent, context));
+  if (!context.rules && (last.marks || !hasNobodysWrites())) return undefined;
   const rest = buildRevisionGraph(graph.nodes.filter(({ revision }) => !own.has(revision)));
   const { attachments, draft, ms = context.ms, rev: formerRev } = last;
   // An earlier version of the app may have made the edit. In its old shape, it would undo the upgrade of its parent.

@@ -9,9 +9,13 @@
 
 import { isJsonObject } from '../../../core/document/json/json-values.ts';
 
+/** A node with the default limit could refuse more, although it takes the given selector. */
+const operatorsMax = 4_000;
+
 /** Takes and gives JSON. An invalid selector stays invalid, so that the node refuses it. */
 export function selectorTextWithMissingFields(text: string): string {
-  return text && JSON.stringify(widen(JSON.parse(text), { isInField: false, negated: false }));
+  const widened = text && JSON.stringify(widen(JSON.parse(text), { isInField: false, negated: false }));
+  return widened.split('"$').length > operatorsMax ? text : widened;
 }
 
 /** As in conditions.ts, a negation is carried down to the operators. */
