@@ -16,6 +16,9 @@ const stepCount = 24;
 /** Stories that have shown a fault: equal resolutions, and sides whose field versions cannot be compared. */
 const findings = [118, 1_022, 7_019, 7_074, 7_085, 7_109, 8_129];
 
+/** With an upgrade: an equal edit and a returned value, both from before the device had heard of `merge`. */
+const findingsWithUpgrade = [4_128, 7_017];
+
 const fieldsOf = ({ col = upgradeDefault, title }: Card): Fields => ({ col, title });
 
 class Story {
@@ -162,10 +165,12 @@ const databases = strategies.flatMap((strategy) => [
 describe.each(databases)('under %j', (settings) => {
   const first = 1_000 * databases.indexOf(settings);
   const drawn = Array.from({ length: sizeOfRun(12, 300) }, (_, at) => first + at);
-  const seeds = [...new Set([...drawn, ...findings.filter((seed) => seed >= first && seed < first + 1_000)])];
+  const isOwn = (seed: number) => seed >= first && seed < first + 1_000;
+  const seeds = [...new Set([...drawn, ...findings.filter(isOwn)])];
+  const withUpgrade = [...new Set([...drawn.slice(0, sizeOfRun(6, 300)), ...findingsWithUpgrade.filter(isOwn)])];
   it.each(seeds)('no deed of a person is silently gone in story %i', (seed) => tell(settings, seed));
   if (settings.resolver ?? settings.fields)
-    it.each(drawn.slice(0, sizeOfRun(6, 300)))('no upgrade or undo stands against a person in story %i', (seed) =>
+    it.each(withUpgrade)('no upgrade or undo stands against a person in story %i', (seed) =>
       tell(settings, seed, true),
     );
 });

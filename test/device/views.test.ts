@@ -208,6 +208,13 @@ it.each<[object, string[]]>([
   expect([await idsIn(notes), notes.sync.isLoading, await notes.get('other')]).toEqual([ids, false, undefined]);
 });
 
+it.each([1_000, 4_000])('syncs a selector with %i alternatives and an upgrade', async (length) => {
+  const selector = { $or: Array.from({ length }, (_, at) => ({ title: at ? `t${at}` : 'a' })) };
+  const { notes } = world.phone(await oldAndNewCards(), { selector, upgrade } as never);
+  await notes.synced();
+  expect(await idsIn(notes)).toEqual(length > 1_000 ? ['new'] : ['new', 'old']);
+});
+
 it('loads the old documents of an open view when a later call gives the upgrade', async () => {
   const name = await oldAndNewCards();
   const { device, notes } = world.phone(name, { selector: { archived: false } } as never);

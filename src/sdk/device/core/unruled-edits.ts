@@ -1,6 +1,7 @@
 /**
- * Makes edits again that a device made before it knew how the database merges, for pulled-batch.ts. Such edits have no tallies and
- * no times, they include the changes of `upgrade` and of an undone deletion, and in earlier releases two people's equal votes were one revision.
+ * Makes edits again that a device made before it knew how the database merges, for pulled-batch.ts. Such edits have no field versions,
+ * tallies or times. Their difference would count the changes of `upgrade` and of an undone deletion as the person's, and in earlier
+ * releases two people's equal votes were one revision.
  *
  *     base ── 2-a ── 3-b     becomes     base ── 2-c         with the content and the time of 3-b
  *
@@ -25,7 +26,7 @@ import {
 } from './document-entry.ts';
 import { applyOwnEdit } from './own-edits.ts';
 import { withReturnedValues } from './returned-values.ts';
-import { upgraded, upgradeOf } from './upgraded-parents.ts';
+import { upgraded } from './upgraded-parents.ts';
 
 /** Undefined when the entry stays as it is. */
 export function redoUnruledEdits(
@@ -42,11 +43,11 @@ export function redoUnruledEdits(
   const isRevived = entry.cut === blindCut && graph.leaves.length === 1 && edits.some(({ deleted }) => deleted);
   if (!last?.unoffered || (last.unoffered !== edits.length && !isRevived)) return undefined;
   const { parents } = edits.at(-1)!;
+  // Without `fields`, all that an edit can lack are field versions, and a first revision needs none.
+  if (!given.rules && (last.marks || parents.length === 0)) return undefined;
   const context = canUpgrade(entry.id, [last, findRevisionInDeviceEntry(entry, parents[0])], given)
     ? given
     : { ...given, upgradedBodyOf: undefined };
-  const hasNobodysWrites = () => isRevived || parents.some((parent) => upgradeOf(entry, parent, context));
-  if (!context.rules && (last.marks || !hasNobodysWrites())) return undefined;
   const rest = buildRevisionGraph(graph.nodes.filter(({ revision }) => !own.has(revision)));
   const { attachments, draft, ms = context.ms, rev: formerRev } = last;
   // An earlier version of the app may have made the edit. In its old shape, it would undo the upgrade of its parent.

@@ -48,7 +48,7 @@ export function withUpgradedParents(
 }
 
 /** Undefined when the revision stays as it is. */
-export function upgradeOf(
+function upgradeOf(
   entry: DeviceDocumentEntry,
   revision: RevisionId,
   context: DeviceWriteContext,
