@@ -116,9 +116,12 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   const ruled = history.rules && comparable.length > 0 ? withRules(comparable, history) : comparable;
   const sides = ruled.map((side) => withDeletedCounts(side, counted, history));
   if (live.length < 2 && !sides[0]?.hasDeletedCounts) return () => ({ kind: 'settled' });
-  if ((live.length > 1 && sides.length < 2) || hasUpgradeOfRemovedField(sides)) return () => ({ kind: 'kept' });
+  if (live.length > 1 && sides.length < 2) return () => ({ kind: 'kept' });
   const chosen = sides.map(({ leaf }) => leaf);
   const chosenBodies = chosen.map((leaf) => bodies[live.indexOf(leaf)]!);
+  // The value of a side lacks a text that the rule merges, which would look like its removal.
+  const whole = text ? sides.map((side, at) => ({ ...side, value: { ...side.value, ...chosenBodies[at] } })) : sides;
+  if (hasUpgradeOfRemovedField(whole)) return () => ({ kind: 'kept' });
   const texts = text && planTextFieldMerge(text, sides, chosenBodies, history);
   const dropped = tombstones.flatMap(({ vector }) => vector.dropped ?? []);
   // Field versions may still show that only one side has written the text. Not so in a save, where `latest` would drop words.

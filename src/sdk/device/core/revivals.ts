@@ -39,9 +39,9 @@ export function applyRevival(
   const asEdit = applyOwnEdit(undeleted, { ...edit, parents: [deleted.rev] }, { ...context, ownRevisions: undefined });
   const made = applyOwnEdit(entry, edit, { ...context, runs: undefined });
   const version = versionInDeviceEntry(made.entry, made.rev);
-  const marks = withWriteOfDocument(versionInDeviceEntry(asEdit.entry, asEdit.rev), version, context);
+  const fieldVersions = withWriteOfDocument(versionInDeviceEntry(asEdit.entry, asEdit.rev), version, context);
   // A draft's next save must not replace the revision by a plain edit of the tombstone.
-  const revived = { ...version, marks: marks ?? version.marks, draft: undefined };
+  const revived = { ...version, marks: fieldVersions ?? version.marks, draft: undefined };
   const versions = made.entry.versions.map((each) => (each === version ? revived : each));
   const ownWrites = asEdit.entry.ownWrites?.map(
     ([path, write]) => [path, write.rev === asEdit.rev ? { ...write, rev: made.rev } : write] as const,
@@ -50,11 +50,11 @@ export function applyRevival(
 }
 
 function withWriteOfDocument(
-  { marks = '' }: SyncedRevision,
+  asEdit: SyncedRevision,
   writer: DeviceDocumentVersion,
   { digest, timeOf }: DeviceWriteContext,
 ): string | undefined {
-  const inherited = decodeFieldVersions(marks);
+  const inherited = decodeFieldVersions(asEdit.marks ?? '');
   if (!inherited) return undefined;
   const writeId = writeIdOfRevision(writer.rev, digest);
   const vector = { ...inherited, heads: [writeId] };
