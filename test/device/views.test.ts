@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { openNode } from '../../src/node.ts';
 import { type Doc, type Schema, SchemaError } from '../../src/sdk/client/client.ts';
 import { collect } from '../client/scene.ts';
+import { knownDefect } from '../support/known-defect.ts';
 import { idsIn, LoneNode } from './lone-node.ts';
 import type { Note } from './world.ts';
 
@@ -213,6 +214,14 @@ it.each([1_000, 4_000])('syncs a selector with %i alternatives and an upgrade', 
   const { notes } = world.phone(await oldAndNewCards(), { selector, upgrade } as never);
   await notes.synced();
   expect(await idsIn(notes)).toEqual(length > 1_000 ? ['new'] : ['new', 'old']);
+});
+
+it('shows the documents whose value matches only after its upgrade', async () => {
+  const toUpperCase = (card: Doc<Card>) => ({ ...card, type: card.type.toUpperCase() });
+  const { notes } = world.phone(await oldAndNewCards(), { selector: { type: 'LIST' }, upgrade: toUpperCase } as never);
+  await notes.synced();
+  const ids = await idsIn(notes);
+  knownDefect(() => expect(ids).toEqual(['other']));
 });
 
 it('loads the old documents of an open view when a later call gives the upgrade', async () => {
