@@ -57,7 +57,11 @@ function upgradeOf(
   if (!old || !context.upgradedBodyOf) return undefined;
   if (findRevisionGraphNode(parseRevisionHistory(entry.history), revision)?.deleted) return undefined;
   const { attachments, body } = upgraded(entry.id, old, context);
-  if (body === canonicalDocumentBodyOf(parseStoredJson(old.body))) return undefined;
+  const fields = parseStoredJson(old.body);
+  if (body === canonicalDocumentBodyOf(fields)) return undefined;
+  // Nodes never get this revision. Their merge would take the words that it adds to a text for a line that both people have changed.
+  const changesText = typeof context.rule === 'object' && fields.text && fields.text !== parseStoredJson(body).text;
+  if (changesText && !context.rules) return undefined;
   // With the body in place of this device's name, all devices that upgrade alike make one revision.
   const applyTo = (each: DeviceDocumentEntry) =>
     applyDeviceEdit(each, { parents: [revision], body, attachments, isUpgrade: true }, { ...context, writer: body });
