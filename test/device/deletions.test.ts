@@ -195,3 +195,20 @@ it.each(['deletion', 'edit'])('keeps the card if the %s has no time, as from Pou
   await syncAll(person);
   await expectEverywhere(shows, [person], { col: 'done' });
 });
+
+it.each([
+  ['without a further write', []],
+  ['whose value has changed and returned', ['done', 'todo']],
+])('a removal meets a later revision %s', async (_, cols) => {
+  const { name, remote, shows } = await world.board({ ...settings, fields }, { col: 'todo' });
+  await remote.patch('a', { increment: { votes: 1 } });
+  const ann = await world.person(name);
+  const seen = (await ann.tab(noNetwork, (cards) => cards.get('a')))!;
+  await remote.put((await remote.get('a'))!);
+  for (const col of cols) await remote.patch('a', { set: { col } });
+  await syncAll(ann);
+  const outcome = await ann.tab(noNetwork, (cards) => cards.remove(seen).catch((error) => error));
+  expect(outcome.error).toBe(cols.length > 0 ? 'conflict' : undefined);
+  await syncAll(ann);
+  await shows(cols.length > 0 ? { col: 'todo', votes: 1 } : {});
+});

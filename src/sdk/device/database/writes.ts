@@ -15,6 +15,7 @@ import {
   presentRevisionOf,
 } from '../core/document-entry.ts';
 import { applyDeviceEdit, type DeviceEdit, parentRevisionsForEdit } from '../core/edits.ts';
+import { hasOnlyEditsOf } from '../core/equal-merges.ts';
 import { applyOwnEdit, changesNothing } from '../core/own-edits.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
 import {
@@ -168,7 +169,7 @@ function parentsOfWrite(
     rev === base ||
     shownSides.some((shown) => shown.body === body && hasSameAttachments(shown.attachments, attachments));
   if (sides !== 'one' && base === live[0]?.rev) return live.filter(wasShown).map(({ rev }) => rev);
-  if (sides === 'all' && live.length > 0) return undefined;
+  if (sides === 'all' && live.length > 0) return hasOnlyEditsOf(entry, base) ? live.map(({ rev }) => rev) : undefined;
   return (seenSidesOf ?? parentRevisionsForEdit)(entry, base);
 }
 
