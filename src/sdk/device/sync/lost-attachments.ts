@@ -1,9 +1,10 @@
 /**
  * Recovers a browser replica's push that a node has refused with `missing_stub`, for pushing.ts. The edit keeps an attachment
- * that the device never fetched, and that the node lacks for one of two reasons:
+ * whose content the device does not have, and that the node lacks for one of three reasons:
  *
  * - The node has replaced and swept it. Nobody has that content, so the edit goes on with its successor, or without it.
  * - The node was restored, or lags behind. The attachment may come back, and an edit without it would then count as its deletion.
+ * - The person has attached it here, and the storage has lost it. It is a part of the edit, which only the app may give up.
  */
 
 import type { AttachmentStub } from '../../../core/document/document.ts';
@@ -69,7 +70,7 @@ export async function recoverFromLostAttachments(
  * | The refused edit                                                | Plan           | A `retry`                                |
  * |-----------------------------------------------------------------|----------------|------------------------------------------|
  * | is a version that the nodes have lost, or follows one           | `list_whole`   | is refused until the content is back     |
- * | has a lost attachment from a revision that the node lacks       | `list_whole`   | is refused until the content is back     |
+ * | has a lost attachment from itself or a revision the node lacks  | `list_whole`   | is refused until the content is back     |
  * | creates the document, or was meant to undo the file's deletion  | `list_changed` | stores it without the lost attachments   |
  * | is any other one                                                | `send_changed` | is needless                              |
  *
@@ -84,9 +85,9 @@ function planRecovery(
   if (isLost || (base && !atNode.has(base))) return 'list_whole';
   const known = versions.flatMap((version) => (atNode.has(version.rev) ? (version.attachments ?? []) : [])).map(keyOf);
   // `revpos` is the generation in which the attachment was added, or 0 if no node has had it.
-  const mayReturn = (stub: AttachmentStub) =>
-    lost.has(keyOf(stub)) && stub.revpos > (base ? generationOf(base) : 0) && !known.includes(keyOf(stub));
-  if (attachments.some(mayReturn)) return 'list_whole';
+  const isAfterBase = ({ revpos }: AttachmentStub) => revpos === 0 || revpos > (base ? generationOf(base) : 0);
+  const isNewToNode = (stub: AttachmentStub) => isAfterBase(stub) && !known.includes(keyOf(stub));
+  if (attachments.some((stub) => lost.has(keyOf(stub)) && isNewToNode(stub))) return 'list_whole';
   const isUndo = beforeDeletion?.attachments.some((stub) => lost.has(keyOf(stub)));
   return isUndo || !base ? 'list_changed' : 'send_changed';
 }
