@@ -4,7 +4,6 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { openNode } from '../../src/node.ts';
 import { type Doc, type Schema, SchemaError } from '../../src/sdk/client/client.ts';
 import { collect } from '../client/scene.ts';
-import { knownDefect } from '../support/known-defect.ts';
 import { idsIn, LoneNode } from './lone-node.ts';
 import type { Note } from './world.ts';
 
@@ -213,15 +212,50 @@ it.each([1_000, 4_000])('syncs a selector with %i alternatives and an upgrade', 
   const selector = { $or: Array.from({ length }, (_, at) => ({ title: at ? `t${at}` : 'a' })) };
   const { notes } = world.phone(await oldAndNewCards(), { selector, upgrade } as never);
   await notes.synced();
-  expect(await idsIn(notes)).toEqual(length > 1_000 ? ['new'] : ['new', 'old']);
+  expect([await idsIn(notes), await notes.get('other')]).toEqual([['new', 'old'], undefined]);
 });
 
-it('shows the documents whose value matches only after its upgrade', async () => {
-  const toUpperCase = (card: Doc<Card>) => ({ ...card, type: card.type.toUpperCase() });
-  const { notes } = world.phone(await oldAndNewCards(), { selector: { type: 'LIST' }, upgrade: toUpperCase } as never);
+it('syncs by the other conditions, if one has 2,000 fields', async () => {
+  const $or = Array.from({ length: 2_000 }, (_, at) => ({ [at ? `f${at}` : 'title']: 'a' }));
+  const { notes } = world.phone(await oldAndNewCards(), { selector: { type: 'card', $or }, upgrade } as never);
   await notes.synced();
-  const ids = await idsIn(notes);
-  knownDefect(() => expect(ids).toEqual(['other']));
+  expect([await idsIn(notes), await notes.get('other')]).toEqual([['new', 'old'], undefined]);
+});
+
+const toUpperCase = (card: Doc<Card>) => Object.assign(card, { type: card.type.toUpperCase() });
+
+it.each([
+  [['LIST'], []],
+  [['list'], []],
+  [['list', 'LIST'], ['other']],
+])('syncs by the stored value, and shows by the upgraded one: %j', async ($in, ids) => {
+  const faults: unknown[] = [];
+  const options = {
+    selector: { type: { $in } },
+    upgrade: toUpperCase,
+    onFault: (fault: unknown) => faults.push(fault),
+  };
+  const { notes } = world.phone(await oldAndNewCards(), options as never);
+  await notes.synced();
+  expect([await idsIn(notes), await notes.get('new'), faults]).toEqual([ids, undefined, []]);
+});
+
+it.each([
+  [['CARD'], true],
+  [['card', 'CARD'], false],
+  [['list', 'LIST'], false],
+])('reports whether the new selector %j misses the stored value of a former document: %s', async ($in, misses) => {
+  const name = await oldAndNewCards();
+  const { device, notes: former, storage } = world.phone(name, { selector: { type: 'card' } } as never);
+  await former.synced();
+  await device.close();
+  const faults: Error[] = [];
+  const options = { selector: { type: { $in } }, upgrade: toUpperCase, onFault: (fault: Error) => faults.push(fault) };
+  const { notes } = world.phone(name, { ...options, storage } as never);
+  await notes.synced();
+  expect(faults.map(({ message }) => message)).toEqual(
+    misses ? [expect.stringMatching(/"(old|new)".*stored value/)] : [],
+  );
 });
 
 it('loads the old documents of an open view when a later call gives the upgrade', async () => {

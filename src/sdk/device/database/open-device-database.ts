@@ -26,7 +26,8 @@ import { replayJournaledDraftSaves } from './draft-save-journal.ts';
 import { validateAndSerializeDocument } from './input-checks.ts';
 import { claimAnonymousDatabase, databaseNameAfterSignIn } from './pending-databases.ts';
 import type { DeviceSharingManager } from './sharing.ts';
-import { selectorTextWithMissingFields } from './synced-selector.ts';
+import { storedDocumentOf } from './stored-document.ts';
+import { checkSelectorAgainstReplica, selectorTextWithMissingFields } from './synced-selector.ts';
 
 /** The parts that all databases of a device share. */
 export interface DeviceComponents
@@ -235,15 +236,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   }
 
   parseDocument(id: string, version: SyncedRevision): Doc<Body> {
-    const { attachments, body, rev } = version;
-    const document = { _id: id, _rev: rev, ...JSON.parse(body) };
-    if (attachments?.length)
-      document._attachments = Object.fromEntries(
-        attachments.map(({ contentType, digest, length, name }) => [
-          name,
-          { content_type: contentType, digest, length, stub: true },
-        ]),
-      );
+    const document = storedDocumentOf<Body>(id, version);
     try {
       return this.#options.upgrade?.(document) ?? document;
     } catch (error) {
@@ -354,6 +347,8 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     if (parseSharedDatabaseName(this.name)?.creator === anonymousDatabaseCreatorHash)
       return this.#setLoopStatus(notSignedInFailure);
     if (link.signal.aborted) return;
+    if (this.#options.upgrade)
+      checkSelectorAgainstReplica(link, this.views, (id, version) => this.parseDocument(id, version)).catch(onFault);
     const syncing = tabs.runInOneTab({
       space: replica.space,
       signal: link.signal,

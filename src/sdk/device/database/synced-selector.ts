@@ -4,18 +4,44 @@
  * A node matches the stored document, and a view matches the upgraded one. So each condition also lets through the documents that
  * lack its field: `{"archived":false}` becomes `{"archived":{"$or":[{"$eq":false},{"$exists":false}]}}`.
  *
- * Left out: a stored value that `upgrade` changes or removes. Only a sync of all documents would find those.
+ * A value that is stored has to match as it is. `upgrade` is any function, so only a sync of all documents could tell which other
+ * values it turns into matching ones. A device that happens to have such a document tells the app.
  */
 
 import { isJsonObject } from '../../../core/document/json/json-values.ts';
+import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
+import { deviceEntryLiveLeaves } from '../core/document-entry.ts';
+import type { DeviceSyncContext } from '../sync/sync-link.ts';
+import { compileDeviceSelector } from './compiled-query.ts';
+import type { DeviceDatabaseView } from './database-views.ts';
+import { mapInPageTimeSlices } from './page-time-slices.ts';
+import { storedDocumentOf } from './stored-document.ts';
 
-/** A node with the default limit could refuse more, although it takes the given selector. */
-const operatorsMax = 4_000;
+/** A node limits the conditions of a selector, so widening adds no more tests than these. */
+const addedTestsMax = 200;
 
 /** Takes and gives JSON. An invalid selector stays invalid, so that the node refuses it. */
 export function selectorTextWithMissingFields(text: string): string {
-  const widened = text && JSON.stringify(widen(JSON.parse(text), { isInField: false, negated: false }));
-  return widened.split('"$').length > operatorsMax ? text : widened;
+  return text && JSON.stringify(widen(JSON.parse(text), { isInField: false, negated: false }).condition);
+}
+
+/** A new selector finds the documents of the former one in the replica. @throws Error for one that a view shows, and that it misses */
+export async function checkSelectorAgainstReplica(
+  { replica, selector, selectors }: DeviceSyncContext,
+  views: readonly DeviceDatabaseView[],
+  upgraded: (id: string, version: SyncedRevision) => unknown,
+): Promise<void> {
+  const { entries, facts } = replica.pages;
+  if (!selector || entries.size === 0 || String(facts.selectors) === String(selectors)) return;
+  const isSynced = compileDeviceSelector(selector);
+  const isShown = compileDeviceSelector({ $or: views.map((view) => view.selector) });
+  await mapInPageTimeSlices([...entries.values()], (entry) => {
+    const { id } = entry;
+    const [winner] = deviceEntryLiveLeaves(entry);
+    if (!winner || isSynced(storedDocumentOf(id, winner))) return;
+    if (isShown(upgraded(id, winner)))
+      throw new Error(`"${id}" matches the selector only after its upgrade. Select its stored value too, to sync it.`);
+  });
 }
 
 /** As in conditions.ts, a negation is carried down to the operators. */
@@ -24,24 +50,57 @@ interface WideningContext {
   readonly negated: boolean;
 }
 
-function widen(condition: unknown, context: WideningContext): unknown {
-  const entries = isJsonObject(condition) ? Object.entries(condition) : [];
-  if (entries.length === 0) return context.isInField ? orMissing({ $eq: condition }, context) : condition;
-  const parts = entries.map(([name, argument]) => widenEntry(name, argument, context));
-  return parts.length > 1 ? { $and: parts } : parts[0];
+interface Widened {
+  readonly condition: unknown;
+  /** For each field that the given condition reads: the test that lets the documents without it through. */
+  readonly tests: readonly object[];
+  /** How many tests `condition` has got. */
+  readonly added: number;
 }
 
-function widenEntry(name: string, argument: unknown, context: WideningContext): object {
+function widen(given: unknown, context: WideningContext): Widened {
+  const entries = isJsonObject(given) ? Object.entries(given) : [];
+  if (entries.length === 0) return context.isInField ? orMissing({ $eq: given }, context) : unchanged(given);
+  const parts = entries.map(([name, argument]) => widenEntry(name, argument, context));
+  return parts.length > 1 ? join('$and', parts, given, context) : parts[0]!;
+}
+
+function widenEntry(name: string, argument: unknown, context: WideningContext): Widened {
   const given = { [name]: argument };
   // Fields such as `_id` and `_deleted` are not the app's to add.
-  if (!context.isInField && name.startsWith('_')) return given;
-  if (!name.startsWith('$')) return { [name]: widen(argument, { ...context, isInField: true }) };
+  if (!context.isInField && name.startsWith('_')) return unchanged(given);
+  if (!name.startsWith('$')) {
+    const { added, condition, tests } = widen(argument, { ...context, isInField: true });
+    return { added, condition: { [name]: condition }, tests: tests.map((test) => ({ [name]: test })) };
+  }
+  if (!['$and', '$or', '$nor', '$not'].includes(name)) return orMissing(given, context);
   const inner = name === '$not' || name === '$nor' ? { ...context, negated: !context.negated } : context;
-  if (name === '$not') return isJsonObject(argument) ? { $not: widen(argument, inner) } : given;
-  if (!['$and', '$or', '$nor'].includes(name)) return orMissing(given, context);
-  return Array.isArray(argument) ? { [name]: argument.map((each) => widen(each, inner)) } : given;
+  if (name === '$not') {
+    if (!isJsonObject(argument)) return unchanged(given);
+    const widened = widen(argument, inner);
+    return { ...widened, condition: { $not: widened.condition } };
+  }
+  if (!Array.isArray(argument)) return unchanged(given);
+  const parts = argument.map((each) => widen(each, inner));
+  return join(name, parts, given, context);
 }
 
-function orMissing(operator: object, { negated }: WideningContext): object {
-  return { [negated ? '$and' : '$or']: [operator, { $exists: negated }] };
+/**
+ * Where the parts have got too many tests, a coarser condition takes their place, and the view leaves out what it brings too much.
+ * It tests each field once. With too many fields it is an empty list, which always holds.
+ */
+function join(operator: string, parts: readonly Widened[], given: unknown, context: WideningContext): Widened {
+  const tests = [...new Map(parts.flatMap((part) => part.tests).map((test) => [JSON.stringify(test), test])).values()];
+  const added = parts.reduce((sum, part) => sum + part.added, 0);
+  if (added <= addedTestsMax) return { added, condition: { [operator]: parts.map((part) => part.condition) }, tests };
+  return tests.length > addedTestsMax ? { added: 0, condition: { $and: [] }, tests } : orMissing(given, context, tests);
+}
+
+function orMissing(given: unknown, { negated }: WideningContext, tests: readonly object[] = [{ $exists: false }]) {
+  const missing = negated ? tests.map((test) => ({ $not: test })) : tests;
+  return { added: tests.length, condition: { [negated ? '$and' : '$or']: [given, ...missing] }, tests };
+}
+
+function unchanged(condition: unknown): Widened {
+  return { added: 0, condition, tests: [] };
 }

@@ -41,7 +41,7 @@ export interface DeviceOptions extends Pick<ClientOptions, 'credentials' | 'fetc
 export interface DatabaseOptions<Body> extends SchemaOptions<Body> {
   /**
    * Lists, queries and conflicts show only the documents that match this Mango selector. The device forgets others once their edits
-   * are sent, unless another call or tab has opened them.
+   * are sent, unless another call or tab has opened them. Nodes match the stored values: if `upgrade` changes one, name both.
    */
   readonly selector?: SelectorWithUntypedValues<NoInfer<Body>>;
   /** `all` fetches attachments in the background. By default they come when they are asked for. */

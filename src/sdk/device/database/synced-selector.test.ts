@@ -1,0 +1,41 @@
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { compileDeviceSelector } from './compiled-query.ts';
+import { selectorTextWithMissingFields } from './synced-selector.ts';
+
+const value = fc.integer({ min: 0, max: 2 });
+const test = fc.oneof(
+  value,
+  fc.record({ $gt: value }),
+  fc.record({ $exists: fc.boolean() }),
+  fc.record({ $not: fc.record({ $eq: value }) }),
+);
+const { selector } = fc.letrec<{ selector: object; list: object[] }>((tie) => ({
+  selector: fc.oneof(
+    { maxDepth: 3 },
+    fc.record({ a: test, b: test, 'c.d': test, c: fc.record({ e: test }) }, { requiredKeys: [] }),
+    fc.record({ $not: tie('selector') }),
+    fc.tuple(fc.constantFrom('$and', '$or', '$nor'), tie('list')).map(([name, list]) => ({ [name]: list })),
+  ),
+  list: fc.oneof(
+    { weight: 4, arbitrary: fc.array(tie('selector'), { maxLength: 3 }) },
+    fc.array(fc.record({ a: test, b: test }), { minLength: 150, maxLength: 150 }),
+    fc.constant(Array.from({ length: 250 }, (_, at) => ({ [at ? `f${at}` : 'a']: 1 }))),
+  ),
+}));
+const inner = fc.record({ d: value, e: value }, { requiredKeys: [] });
+const document = fc.record({ a: value, b: value, c: inner }, { requiredKeys: [] });
+
+it('syncs each document that matches once it has got further fields, with a bounded number of further tests', () => {
+  const property = fc.property(selector, fc.array(fc.tuple(document, document), { minLength: 20 }), (given, pairs) => {
+    const text = JSON.stringify(given);
+    const widened = selectorTextWithMissingFields(text);
+    expect(widened.split('$exists').length - text.split('$exists').length).toBeLessThanOrEqual(200);
+    const [isShown, isSynced] = [compileDeviceSelector(given), compileDeviceSelector(JSON.parse(widened))];
+    for (const [stored, more] of pairs) {
+      const upgraded = { ...more, ...stored, ...(stored.c && { c: { ...more.c, ...stored.c } }) };
+      if (isShown(upgraded)) expect(isSynced(stored), JSON.stringify(stored)).toBe(true);
+    }
+  });
+  fc.assert(property, { numRuns: 300 });
+});
