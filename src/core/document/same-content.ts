@@ -3,8 +3,18 @@
 import type { AttachmentStub } from './document.ts';
 import type { RevisionBodyAndAttachments } from './merge/field-versions.ts';
 
+interface TextContent {
+  readonly body: string;
+  readonly attachments?: readonly AttachmentStub[] | undefined;
+}
+
 export function hasSameContent(a: RevisionBodyAndAttachments, b: RevisionBodyAndAttachments): boolean {
   return hasSameBytes(a.body, b.body) && hasSameAttachments(a.attachments, b.attachments);
+}
+
+/** For revisions as a device stores them, whose bodies are canonical texts. */
+export function hasSameTextContent(a: TextContent, b: TextContent | undefined): boolean {
+  return a.body === b?.body && hasSameAttachments(a.attachments, b.attachments);
 }
 
 /** The type counts, because an edit may correct nothing else. The order and `revpos` do not, because replicas differ in them. */

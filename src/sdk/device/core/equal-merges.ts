@@ -5,7 +5,7 @@
 
 import { findUnseenFieldWrites } from '../../../core/document/merge/field-merge.ts';
 import { decodeFieldVersions, mergeableFieldsOf } from '../../../core/document/merge/field-versions.ts';
-import { hasSameAttachments } from '../../../core/document/same-content.ts';
+import { hasSameTextContent } from '../../../core/document/same-content.ts';
 import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
 import { type DeviceDocumentEntry, deviceEntryLiveLeaves, findRevisionInDeviceEntry } from './document-entry.ts';
 import { toResolvableLeaf } from './history-reader.ts';
@@ -16,8 +16,7 @@ export function hasOnlyEditsOf(entry: DeviceDocumentEntry, seenRevision: string 
   const known = seen && withFieldVersions(seen);
   if (!known) return false;
   return deviceEntryLiveLeaves(entry).every((side) => {
-    const own =
-      side.body === seen.body && hasSameAttachments(side.attachments, seen.attachments) && withFieldVersions(side);
+    const own = hasSameTextContent(side, seen) && withFieldVersions(side);
     return own && !findUnseenFieldWrites([known], own);
   });
 }

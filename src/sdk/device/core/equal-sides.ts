@@ -16,7 +16,7 @@
 import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
 import { buildRevisionGraph, revisionGraphNodeOf } from '../../../core/document/graph/revision-graph.ts';
 import { createMergeRevision } from '../../../core/document/merge/conflict-resolution.ts';
-import { hasSameAttachments } from '../../../core/document/same-content.ts';
+import { hasSameTextContent } from '../../../core/document/same-content.ts';
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import {
   type DeviceDocumentEntry,
@@ -68,14 +68,10 @@ export function withJoinedParents(
   return [entry, { ...edit, parents }];
 }
 
-function isEqual(a: DeviceDocumentVersion, b: DeviceDocumentVersion | undefined): boolean {
-  return a.body === b?.body && hasSameAttachments(a.attachments, b.attachments);
-}
-
 function groupsOfEqualSides(entry: DeviceDocumentEntry): Sides[] {
   const groups: DeviceDocumentVersion[][] = [];
   for (const side of deviceEntryLiveLeaves(entry)) {
-    const group = groups.find(([best]) => isEqual(side, best));
+    const group = groups.find(([best]) => hasSameTextContent(side, best));
     if (group) group.push(side);
     else groups.push([side]);
   }
@@ -104,7 +100,7 @@ function withoutOvertakenJoins(entry: DeviceDocumentEntry): DeviceDocumentEntry 
   const isOvertaken = (merge: DeviceDocumentVersion) => {
     const { parents } = revisionGraphNodeOf(graph, merge.rev);
     return (
-      parents.every((parent) => isEqual(merge, findRevisionInDeviceEntry(entry, parent))) &&
+      parents.every((parent) => hasSameTextContent(merge, findRevisionInDeviceEntry(entry, parent))) &&
       graph.nodes.some((other) => other.revision !== merge.rev && other.parents.some((each) => parents.includes(each)))
     );
   };

@@ -5,7 +5,7 @@
  */
 
 import { generationOf } from '../../../core/document/graph/revision.ts';
-import { hasSameAttachments } from '../../../core/document/same-content.ts';
+import { hasSameTextContent } from '../../../core/document/same-content.ts';
 import { hashOfFieldValue, listChangedFields, writableFieldsOf } from './changed-fields.ts';
 import { contextOfDocument } from './document-context.ts';
 import {
@@ -61,13 +61,7 @@ function timeOfParent({ unsent }: DeviceDocumentEntry, { isUnchanged, ms, rev }:
 }
 
 export function changesNothing(entry: DeviceDocumentEntry, edit: DeviceEdit): boolean {
-  const { attachments, body, deleted, parents } = edit;
+  const { deleted, parents } = edit;
   const parent = findRevisionInDeviceEntry(entry, parents[0]);
-  return (
-    entry.sides > 0 &&
-    !deleted &&
-    parents.length === 1 &&
-    body === parent?.body &&
-    hasSameAttachments(attachments, parent.attachments)
-  );
+  return entry.sides > 0 && !deleted && parents.length === 1 && hasSameTextContent(edit, parent);
 }

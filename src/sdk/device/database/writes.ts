@@ -1,7 +1,7 @@
 /** Parses and stores the documents of an app's `put`, `bulk` and similar calls in the browser's offline replica. */
 
 import type { AttachmentStub } from '../../../core/document/document.ts';
-import { hasSameAttachments } from '../../../core/document/same-content.ts';
+import { hasSameTextContent } from '../../../core/document/same-content.ts';
 import { removedSyncedDocument, type SyncedRevision } from '../../../core/sync/synced-document.ts';
 import type { RequestError } from '../../client/client-errors.ts';
 import type { RemovedSides } from '../../client/documents/removal.ts';
@@ -164,10 +164,8 @@ function parentsOfWrite(
   base: string | undefined,
 ): DeviceEdit['parents'] | undefined {
   const live = deviceEntryLiveLeaves(entry);
-  const wasShown = ({ attachments, body, rev }: SyncedRevision) =>
-    !shownSides ||
-    rev === base ||
-    shownSides.some((shown) => shown.body === body && hasSameAttachments(shown.attachments, attachments));
+  const wasShown = (side: SyncedRevision) =>
+    !shownSides || side.rev === base || shownSides.some((shown) => hasSameTextContent(shown, side));
   if (sides !== 'one' && base === live[0]?.rev) return live.filter(wasShown).map(({ rev }) => rev);
   if (sides === 'all' && live.length > 0) return hasOnlyEditsOf(entry, base) ? live.map(({ rev }) => rev) : undefined;
   return (seenSidesOf ?? parentRevisionsForEdit)(entry, base);
