@@ -9,7 +9,9 @@ const world = new RuledWorld();
 interface Item extends Card {
   readonly version?: number;
   readonly name?: string;
-  readonly look?: { readonly color?: string; readonly size?: string };
+  readonly price?: number | string | null;
+  readonly parts?: readonly { readonly name: string; readonly done?: boolean }[];
+  readonly look?: { readonly color?: string | null; readonly size?: string };
 }
 
 type Upgrade = (item: Doc<Item>) => Doc<Item>;
@@ -73,6 +75,73 @@ describe.each(databases)('under %j', (settings) => {
     await set({ look: { color: 'red' }, labels: ['shop'] });
     await cleo.edit(() => ({ votes: 2 }));
     expect(await sidesAfter(cleo)).toEqual([{ look: { color: 'red', size: 'm' }, labels: ['shop'], votes: 2 }]);
+  });
+
+  const converts: Upgrade = ({ look, parts = [], price, ...item }) => ({
+    col: 'none',
+    ...item,
+    look: { color: look?.color ?? 'grey' },
+    parts: parts.map((part) => ({ done: false, ...part })),
+    price: Number(price),
+  });
+  const unconverted = { look: { color: null }, parts: [{ name: 'lid' }], price: '3' };
+  const converted = { col: 'none', look: { color: 'grey' }, parts: [{ name: 'lid', done: false }], price: 3 };
+
+  it.each([{ look: { color: 'red' } }, { parts: [{ name: 'pot' }] }, { price: '4' }, { col: 'dairy' }])(
+    'what an upgrade converts in its place loses to %j',
+    async (written) => {
+      const { name, person, set, sidesAfter } = await household({ ...unconverted, price: '2' }, converts);
+      await set({ price: '3' });
+      const [ben, cleo] = [await world.person(name), await person()];
+      await ben.edit(() => written);
+      world.letTimePass();
+      await cleo.edit(() => ({ votes: 2 }));
+      expect(await sidesAfter(ben, cleo)).toEqual([{ ...converted, ...written, votes: 2 }]);
+    },
+  );
+
+  it('a converted value does not lose to somebody who had not seen it', async () => {
+    const { name, person, set, sidesAfter } = await household(unconverted, converts);
+    const ben = await world.person(name);
+    await set({ price: '5' });
+    const cleo = await person();
+    await cleo.edit(() => ({ votes: 2 }));
+    await sidesAfter(cleo);
+    await ben.edit(() => ({ price: '4' }) as Card);
+    expect((await sidesAfter(ben, cleo)).map(({ price }) => Number(price)).sort()).toEqual([4, 5]);
+  });
+
+  it.each<[string, Upgrade]>([
+    ['a version', (item) => (item.version === 1 ? { ...item, version: 2, price: Number(item.price) * 100 } : item)],
+    ['a copy', (item) => (item.price === '3' ? { ...item, name: '3 euros', price: 300 } : item)],
+    [
+      'a field that it must not meet in the other shape',
+      (item) => {
+        if (item.version === 2 && typeof item.price === 'string') throw new Error('A price is a number.');
+        return item.version === 1 ? { ...item, version: 2, price: 300 } : item;
+      },
+    ],
+  ])('a change that belongs to %s stays in conflict with a value of the old shape', async (_, upgrade) => {
+    const { person, set, sidesAfter } = await household({ version: 1, price: '3' }, upgrade);
+    const cleo = await person();
+    await set({ price: '4' });
+    await cleo.edit(() => ({ votes: 2 }));
+    expect(await sidesAfter(cleo)).toEqual([
+      expect.objectContaining({ price: 300, votes: 2 }),
+      { version: 1, price: '4' },
+    ]);
+  });
+
+  it("the manual's upgrade moves what an old app writes, at the same time or later", async () => {
+    const upgrade: Upgrade = ({ name, ...item }) => ({ ...item, title: name ?? item.title ?? '' });
+    const { name, person, sidesAfter } = await household({ votes: 1 }, upgrade);
+    const [ben, cleo] = [await world.person(name), await person()];
+    for (const written of ['milk', 'oat milk']) {
+      await ben.edit(() => ({ name: written }) as Card);
+      if (written === 'milk') await cleo.edit(() => ({ votes: 2 }));
+      expect(await sidesAfter(ben, cleo)).toHaveLength(1);
+      await cleo.tab(noNetwork, async (cards) => expect(await cards.get('a')).toMatchObject({ title: written }));
+    }
   });
 
   it('a moved value of a person is no default for somebody who had not seen it', async () => {

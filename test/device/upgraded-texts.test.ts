@@ -78,6 +78,20 @@ describe.each(databases)('under %j', (settings) => {
     });
   });
 
+  describe.each<[string, Upgrade]>([
+    ['alone', (note) => ({ ...note, text: note.text!.replace('one', 'ONE') })],
+    ['with a version', (note) => (note.col ? note : { ...note, col: 'new', text: note.text!.replace('one', 'ONE') })],
+  ])('a text that the upgrade changes %s', (_, upgrade) => {
+    it.each(['votes', 'types'])("keeps an old editor's words, while the new app %s", async (deed) => {
+      const { name, person, sidesAfter } = await household({ text: words }, upgrade);
+      const [ben, cleo] = [await world.person(name), await person()];
+      await ben.tab(noNetwork, addFour);
+      await (deed === 'votes' ? cleo.edit(() => ({ votes: 2 })) : cleo.tab(noNetwork, deleteTwo));
+      const sides = (await sidesAfter(ben, cleo)).map((side) => side.toLowerCase());
+      expect(sides).toEqual([deed === 'votes' ? '2 one two three four' : '1 one three four']);
+    });
+  });
+
   it("an added text loses to a program's words, also in an open editor", async () => {
     const { person, set, sidesAfter } = await household({}, (note) => ({ text: 'Write here', ...note }));
     const cleo = await person();

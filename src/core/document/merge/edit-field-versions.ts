@@ -5,6 +5,7 @@
 
 import { assert } from '../../errors/errors.ts';
 import type { DigestFunction, RevisionId } from '../graph/revision.ts';
+import type { FieldPathAndValue } from '../json/field-paths.ts';
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import { fieldValueComparisonKey, survivingFieldValues } from './field-merge.ts';
 import {
@@ -23,7 +24,7 @@ import {
   versionedSubfieldOf,
   writeIdOfRevision,
 } from './field-versions.ts';
-import { findReplacedWrites, vectorAfterUpgrade } from './upgrade-writes.ts';
+import { type DocumentUpgrade, describeUpgrade, vectorAfterUpgrade } from './upgrade-writes.ts';
 
 const runsMax = 20_000;
 /** Each write hashes the path of its field. So the hash of a longer path of an object stands for that path. */
@@ -97,6 +98,8 @@ export interface FieldWriteIdOptions {
   readonly follows?: RevisionId | undefined;
   /** The edit gives the document a new shape. Its differences are nobody's changes, and are not counted or dated. */
   readonly isUpgrade?: boolean | undefined;
+  /** Only of an upgrade. See upgrade-writes.ts. */
+  readonly converted?: readonly FieldPathAndValue[] | undefined;
   /** Writes that the difference from the parent may not show, the oldest first. */
   readonly knownWrites?: readonly KnownWrite[] | undefined;
 }
@@ -104,8 +107,7 @@ export interface FieldWriteIdOptions {
 interface EditContext extends FieldWriteIdOptions {
   readonly writeId: FieldWriteId;
   readonly replaced: FieldWriteId | undefined;
-  /** Only of an upgrade: the writes of the values that it changes or removes. */
-  readonly upgraded: readonly FieldWriteId[] | undefined;
+  readonly upgraded: DocumentUpgrade | undefined;
   writes: number;
 }
 
@@ -116,12 +118,12 @@ export function computeEditFieldVersions(
   value: JsonObject,
   author: FieldWriteIdOptions,
 ): FieldVersions {
-  const { digest, replaces, knownWrites = [] } = author;
+  const { converted = [], digest, replaces, knownWrites = [] } = author;
   const [treeParent] = parents;
   assert(treeParent, 'only an edit with a parent is compared');
   const { origin } = treeParent.vector;
   const replaced = replaces && writeIdOfRevision(replaces, digest);
-  const upgraded = author.isUpgrade ? findReplacedWrites(treeParent, value) : undefined;
+  const upgraded = author.isUpgrade ? describeUpgrade(treeParent, value, converted) : undefined;
   const context = { ...author, writeId: writeIdOfRevision(revision, digest), replaced, upgraded, writes: 0 };
   const fields = subfieldVectorsAfterEdit(parents, value, '', context);
   const sources = parents.map(({ vector }) => vector);
@@ -200,7 +202,7 @@ function vectorAfterEdit(
   context.writes += 1;
   const seen = sources.flatMap(listVersionVectorWriteIds);
   const vector = upgraded
-    ? vectorAfterUpgrade(before[0]!, value, writeId, upgraded)
+    ? vectorAfterUpgrade(before[0]!, [path, value], writeId, upgraded)
     : { heads: [runs?.next(path, seen, context) ?? writeId], past: truncateFieldWriteHistory(seen) };
   return isNew ? { ...vector, born: writeId } : buildObjectVersionVector(vector, sources, value, fields);
 }

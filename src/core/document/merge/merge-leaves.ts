@@ -64,7 +64,7 @@ import {
   readStoredFieldVersions,
   withInitialFieldVersions,
 } from './traced-field-versions.ts';
-import { hasUpgradeOfRemovedField } from './upgrade-writes.ts';
+import { hasEditAgainstUpgrade } from './upgrade-writes.ts';
 import { joinWriteTimes, withWriteTimes } from './write-times.ts';
 import { supersededDefaultsAmong } from './yielding-roots.ts';
 
@@ -119,9 +119,11 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   if (live.length > 1 && sides.length < 2) return () => ({ kind: 'kept' });
   const chosen = sides.map(({ leaf }) => leaf);
   const chosenBodies = chosen.map((leaf) => bodies[live.indexOf(leaf)]!);
-  // The value of a side lacks a text that the rule merges, which would look like its removal.
-  const whole = text ? sides.map((side, at) => ({ ...side, value: { ...side.value, ...chosenBodies[at] } })) : sides;
-  if (hasUpgradeOfRemovedField(whole)) return () => ({ kind: 'kept' });
+  // The value of a side lacks a text that the rule merges, which would look like its removal. Its words decide nothing here.
+  const whole = sides.map((side, at) =>
+    text && 'text' in chosenBodies[at]! ? { ...side, value: { ...side.value, text: '' } } : side,
+  );
+  if (hasEditAgainstUpgrade(whole)) return () => ({ kind: 'kept' });
   const texts = text && planTextFieldMerge(text, sides, chosenBodies, history);
   const dropped = tombstones.flatMap(({ vector }) => vector.dropped ?? []);
   // Field versions may still show that only one side has written the text. Not so in a save, where `latest` would drop words.

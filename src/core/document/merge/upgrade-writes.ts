@@ -7,14 +7,18 @@
  *
  * An added field may also hold a value that the upgrade has moved there. So a default lists the writes of all values that its upgrade
  * has changed or removed, and loses only to a writer who had seen those. Otherwise the field is contested.
+ *
+ * A value that the upgrade has *converted* in its place, whatever the other fields hold, is a default too.
  */
 
-import { ownFieldIfJsonObject } from '../json/json-values.ts';
+import { buildDocumentFromFieldPaths, type FieldPathAndValue } from '../json/field-paths.ts';
+import { type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import { fieldValueComparisonKey, findUnseenFieldWrites } from './field-merge.ts';
 import {
   asUpgradeWrite,
   type FieldVersionVector,
   type FieldWriteId,
+  isDefaultWrite,
   isUpgradeWrite,
   listVersionVectorWriteIds,
   truncateFieldWriteHistory,
@@ -26,8 +30,27 @@ import {
 /** Each default repeats these writes, and none of them may be truncated. */
 const defaultPastMax = 16;
 
+export interface DocumentUpgrade {
+  /** The writes of the values that it changes or removes, and may have moved. */
+  readonly replaced: readonly FieldWriteId[];
+  /** Each is the JSON of the names on a path. */
+  readonly convertedPaths: ReadonlySet<string>;
+}
+
+export function describeUpgrade(
+  before: VersionedField,
+  next: JsonObject,
+  converted: readonly FieldPathAndValue[],
+): DocumentUpgrade {
+  const value = buildDocumentFromFieldPaths(converted, before.value as JsonObject);
+  return {
+    replaced: findReplacedWrites({ ...before, value }, next),
+    convertedPaths: new Set(converted.map(([path]) => path.map((name) => JSON.stringify(name)).join(''))),
+  };
+}
+
 /** The writes of the values in a field that `next` changes or removes. */
-export function findReplacedWrites(field: VersionedField, next: unknown): FieldWriteId[] {
+function findReplacedWrites(field: VersionedField, next: unknown): FieldWriteId[] {
   if (field.value === undefined) return [];
   if (fieldValueComparisonKey(field.value) !== fieldValueComparisonKey(next)) return [...field.vector.heads];
   return [...versionedFieldNamesOf([field])].flatMap((name) =>
@@ -35,14 +58,15 @@ export function findReplacedWrites(field: VersionedField, next: unknown): FieldW
   );
 }
 
-/** @param replaced what {@link findReplacedWrites} gives for the whole document */
 export function vectorAfterUpgrade(
   field: VersionedField,
-  next: unknown,
+  [path, next]: readonly [path: string, value: unknown],
   writeId: FieldWriteId,
-  replaced: readonly FieldWriteId[],
+  { convertedPaths, replaced }: DocumentUpgrade,
 ): FieldVersionVector {
   const seen = listVersionVectorWriteIds(field.vector);
+  if (convertedPaths.has(path) && seen.length <= defaultPastMax)
+    return { heads: [asUpgradeWrite(writeId, 'default')], past: truncateFieldWriteHistory(seen) };
   // Nobody need have seen that a field was never there.
   const sources = [...new Set([...(field.vector.heads.length > 0 ? seen : []), ...replaced])];
   const isDefault = sources.length <= defaultPastMax && findReplacedWrites(field, next).length === 0;
@@ -53,15 +77,23 @@ export function vectorAfterUpgrade(
 }
 
 /**
- * Whether a person has removed a field while an upgrade removed it too. The upgrade may have moved its value, and no vector tells
- * where to. A merge would keep that value, so the sides have to stay in conflict.
+ * Whether the sides have to stay as they are, because no vector tells which writes of an upgrade belong together:
+ * - A person has removed a field that the upgrade may have moved. A merge would keep the moved value.
+ * - A person has written a value of the old shape where the upgrade has changed one. Beside the upgrade's other writes, such as a version
+ *   number, that value would pass for one of the new shape.
  */
-export function hasUpgradeOfRemovedField(sides: readonly VersionedField[]): boolean {
-  const removals = sides.filter(({ value, vector }) => value === undefined && vector.heads.length > 0);
-  const lacks = (own: VersionedField, other: VersionedField) => findUnseenFieldWrites([own], other)?.heads.length;
-  const meetsPerson = (moved: VersionedField) =>
-    removals.some((other) => !other.vector.heads.some(isUpgradeWrite) && lacks(moved, other) && lacks(other, moved));
-  if (removals.some((each) => each.vector.heads.every(isUpgradeWrite) && meetsPerson(each))) return true;
+export function hasEditAgainstUpgrade(sides: readonly VersionedField[]): boolean {
+  const isChange = (head: FieldWriteId) => isUpgradeWrite(head) && !isDefaultWrite(head);
+  const changes = sides.filter(({ vector: { heads } }) => heads.length > 0 && heads.every(isChange));
+  if (changes.some((change) => sides.some((other) => isEditAgainst(change, other)))) return true;
   const written = new Set(sides.flatMap(({ vector }) => Object.keys(vector.members ?? {})));
-  return [...written].some((name) => hasUpgradeOfRemovedField(sides.map((side) => versionedSubfieldOf(side, name))));
+  return [...written].some((name) => hasEditAgainstUpgrade(sides.map((side) => versionedSubfieldOf(side, name))));
+}
+
+function isEditAgainst(change: VersionedField, edit: VersionedField): boolean {
+  const lacks = (own: VersionedField, other: VersionedField) => findUnseenFieldWrites([own], other)?.heads.length;
+  if (edit.vector.heads.some(isUpgradeWrite) || !lacks(change, edit) || !lacks(edit, change)) return false;
+  if (change.value === undefined || edit.value === undefined) return change.value === edit.value;
+  const isOldShape = !edit.vector.past.some(isUpgradeWrite);
+  return isOldShape && fieldValueComparisonKey(change.value) !== fieldValueComparisonKey(edit.value);
 }

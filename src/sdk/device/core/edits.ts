@@ -12,6 +12,7 @@ import {
 } from '../../../core/document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf } from '../../../core/document/graph/tree-projection.ts';
 import { canonicalJson } from '../../../core/document/json/canonical-json.ts';
+import type { FieldPathAndValue } from '../../../core/document/json/field-paths.ts';
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import type { MultiParentRevision } from '../../../core/document/merge/conflict-resolution.ts';
 import type { KnownWrite } from '../../../core/document/merge/edit-field-versions.ts';
@@ -51,6 +52,8 @@ export interface DeviceEdit {
   readonly formerRev?: RevisionId | undefined;
   /** See upgraded-parents.ts. */
   readonly isUpgrade?: boolean;
+  /** See converted-fields.ts. */
+  readonly converted?: readonly FieldPathAndValue[];
   /** Only of a first revision. */
   readonly yields?: YieldingRootKind | undefined;
   /** See returned-values.ts. */
@@ -201,13 +204,13 @@ function continuesYieldingSide(graph: RevisionGraph, [parent, ...others]: readon
 function fieldVersionsOfEdit(
   entry: DeviceDocumentEntry,
   graph: RevisionGraph,
-  [revision, { isUpgrade, knownWrites, parents, replaces }]: readonly [RevisionId, DeviceEdit],
+  [revision, { converted, isUpgrade, knownWrites, parents, replaces }]: readonly [RevisionId, DeviceEdit],
   context: DeviceWriteContext,
 ): string | undefined {
   const { digest, runs } = context;
   // Only an edit with several parents can have an id that another device makes, too.
   const author = isUpgrade
-    ? { digest, isUpgrade }
+    ? { converted, digest, isUpgrade }
     : { digest, runs, replaces, knownWrites, isRepeatable: parents.length > 1 };
   return fieldVersionsForLocalEdit(deviceHistoryReaderOf(entry, graph, context), revision, author);
 }

@@ -13,6 +13,7 @@ import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import { findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
 import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
 import { parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
+import { findConvertedFields } from './converted-fields.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceWriteContext,
@@ -54,7 +55,8 @@ function upgradeOf(
   context: DeviceWriteContext,
 ): DeviceEditResult | undefined {
   const old = findRevisionInDeviceEntry(entry, revision);
-  if (!old || !context.upgradedBodyOf) return undefined;
+  const { upgradedBodyOf } = context;
+  if (!old || !upgradedBodyOf) return undefined;
   if (findRevisionGraphNode(parseRevisionHistory(entry.history), revision)?.deleted) return undefined;
   const { attachments, body } = upgraded(entry.id, old, context);
   const fields = parseStoredJson(old.body);
@@ -62,9 +64,10 @@ function upgradeOf(
   // Nodes never get this revision. Their merge would take the words that it adds to a text for a line that both people have changed.
   const changesText = typeof context.rule === 'object' && fields.text && fields.text !== parseStoredJson(body).text;
   if (changesText && !context.rules) return undefined;
+  const converted = findConvertedFields(old.body, (each) => upgradedBodyOf(entry.id, { ...old, body: each }));
+  const edit = { parents: [revision], body, attachments, converted, isUpgrade: true };
   // With the body in place of this device's name, all devices that upgrade alike make one revision.
-  const applyTo = (each: DeviceDocumentEntry) =>
-    applyDeviceEdit(each, { parents: [revision], body, attachments, isUpgrade: true }, { ...context, writer: body });
+  const applyTo = (each: DeviceDocumentEntry) => applyDeviceEdit(each, edit, { ...context, writer: body });
   const made = applyTo(entry);
   if (findRevisionInDeviceEntry(made.entry, made.rev)) return made;
   // Another device's edit has brought the revision without its content.
