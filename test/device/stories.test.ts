@@ -19,7 +19,7 @@ const findings = [118, 1_022, 7_019, 7_074, 7_085, 7_109, 8_129];
 /** With an upgrade: an equal edit and a returned value, both from before the device had heard of `merge`. */
 const findingsWithUpgrade = [4_128, 7_017];
 
-const fieldsOf = ({ col = upgradeDefault, title }: Card): Fields => ({ col, title });
+const fieldsOf = ({ col, title }: Card): Fields => ({ col: col ?? upgradeDefault, title });
 
 class Story {
   readonly lines: string[] = [];
@@ -28,10 +28,13 @@ class Story {
   readonly random: SeededRandom;
   /** All documents begin as one seed without `col`, which the apps of Anna and Cleo add. Each deletion is undone at once. */
   readonly hasUpgrade: boolean;
+  /** In some stories that seed has `col: null`, which the upgrade converts. */
+  readonly emptyCol: object;
 
   constructor(seed: number, hasUpgrade: boolean) {
     this.random = new SeededRandom(seed);
     this.hasUpgrade = hasUpgrade;
+    this.emptyCol = seed % 3 === 1 ? { col: null } : {};
   }
 
   value(): string {
@@ -41,7 +44,8 @@ class Story {
 
 async function personOf(story: Story, who: string, database: string, isNew: boolean) {
   const { hasUpgrade, random } = story;
-  const upgrade = hasUpgrade && who !== 'Ben' ? (card: Doc<Card>) => ({ col: upgradeDefault, ...card }) : undefined;
+  const upgrade =
+    hasUpgrade && who !== 'Ben' ? (card: Doc<Card>) => ({ ...card, col: card.col ?? upgradeDefault }) : undefined;
   const phone = await world.person(database, { isNew, ...(upgrade && { upgrade }) });
   const received = new Set<Deed>();
   const blindIds = new Set<string>();
@@ -68,7 +72,7 @@ async function personOf(story: Story, who: string, database: string, isNew: bool
     const conflict = (await collect(cards.conflicts())).find((each) => each.id === id);
     if (!card && hasUpgrade) {
       story.lines.push(`${who} seeds ${id}`);
-      await cards.seed([{ _id: id, title: 'x' }]);
+      await cards.seed([{ _id: id, title: 'x', ...story.emptyCol }]);
     } else if (!card && random.chance(0.5)) {
       const title = random.pick(['x', 'x', 'default']);
       story.lines.push(`${who} seeds ${id} with ${title}`);
