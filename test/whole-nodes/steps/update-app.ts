@@ -1,6 +1,7 @@
 /**
- * A new device runs a later version of the app, which adds a field. Before it has heard of the rules, it seeds two items, votes for both
- * and deletes one. The old app votes too, and writes that field. All votes must count, and the written value must stay.
+ * Two devices run a later version of the app, which adds a field. Each votes for two items and deletes one of them. One has not heard of
+ * the rules yet, and seeds its items. The other finds its items by a selector on the added field, and undoes its deletion.
+ * The old app votes too, and writes that field. All votes must count, and the written value must stay.
  */
 
 import { type DeviceDatabase, memoryStorage } from '../../../src/sdk/device/device.ts';
@@ -10,35 +11,59 @@ import { Operator } from '../operator.ts';
 import { deviceVisitsTo, withOwnDatabase } from '../own-database.ts';
 import type { Step } from '../steps.ts';
 
-const ids = ['jam', 'tea'];
+const ids = ['ham', 'jam', 'rice', 'tea'];
+const upgrade = <Item extends object>(item: Item) => ({ aisle: 'none', ...item });
+const selector: object = { aisle: 'none' };
 const seed = (list: DeviceDatabase<object>) => list.seed(ids.map((_id) => ({ _id, votes: 3 })));
 
 async function voteAndDelete(list: DeviceDatabase<object>): Promise<void> {
   await seed(list);
-  for (const id of ids) await list.patch(id, { increment: { votes: 10 } });
+  for (const id of ['jam', 'tea']) await list.patch(id, { increment: { votes: 10 } });
   await list.remove((await list.get('tea'))!);
+}
+
+async function voteAndUndo(list: DeviceDatabase<object>, pause: () => Promise<void>): Promise<void> {
+  for (const id of ['ham', 'rice']) await list.patch(id, { increment: { votes: 10 } });
+  const seen = (await list.get('rice'))!;
+  await list.remove(seen);
+  await pause();
+  await list.save(seen, {});
 }
 
 export const step: Step = {
   weight: 1,
   async run(world, random) {
     const operator = Operator.of(world);
-    const [name, older, newer] = [`app-${random.hex(4)}`, memoryStorage(), memoryStorage()];
+    const [name, older, newer, partial] = [`app-${random.hex(4)}`, memoryStorage(), memoryStorage(), memoryStorage()];
     // An `async` write that a new leader has missed comes back at an unknown time.
     const { ack: _ack, ...drawn } = withFields(drawReplication(random));
     const visitOld = deviceVisitsTo(world, random, name);
-    const visitNew = deviceVisitsTo(world, random, name, { upgrade: (item) => ({ aisle: 'none', ...item }) });
+    const visitNew = deviceVisitsTo(world, random, name, { upgrade });
+    const visitPart = deviceVisitsTo(world, random, name, { selector, upgrade });
+    const expectInPart = (wanted: readonly string[]) =>
+      visitPart(partial, (list) =>
+        world.eventually('synced clients agree', async () => {
+          const shown: string[] = [];
+          for await (const { _id } of list.all()) shown.push(_id);
+          return String(shown) === String(wanted)
+            ? undefined
+            : `a part of ${name} has [${shown}], but should have [${wanted}]`;
+        }),
+      );
+    const pause = () => world.time.wait(random.pick([1, 50, 2_000]));
 
     await withOwnDatabase(world, name, async () => {
       await world.insist('admin', `PUT /${name}`, { replication: { ...drawn, fields: { votes: 'counter' } } }, 412);
       await operator.untilCalm();
       await visitOld(older, seed);
+      await expectInPart(ids);
       const beganAtMs = world.time.monotonic();
       await visitNew(newer, voteAndDelete, false);
+      await visitPart(partial, (list) => voteAndUndo(list, pause), random.chance(0.5));
       const change = { increment: { votes: 1 }, set: { aisle: 'dairy' } };
       await visitOld(older, (list) => Promise.all(ids.map((id) => list.patch(id, change))), false);
-      const syncs = [() => visitNew(newer), () => visitOld(older)];
-      for (const sync of random.chance(0.5) ? syncs : syncs.reverse()) await sync();
+      const syncs = [() => visitNew(newer), () => visitOld(older), () => visitPart(partial)];
+      for (const sync of random.sample(syncs, syncs.length)) await sync();
       // Leaderless replicas forget old deletions, and their counts with them.
       if (world.time.monotonic() - beganAtMs > tombstoneHorizonMs) return;
       await world.eventually('fields merge by their rules', async () => {
@@ -48,8 +73,11 @@ export const step: Step = {
         );
         const shown = `${name} has ${JSON.stringify(items)}`;
         world.say(shown);
-        return String(items) === '14,dairy,14,dairy' ? undefined : `${shown}, but both should have 14 and dairy`;
+        return String(items) === String(ids.map(() => [14, 'dairy']))
+          ? undefined
+          : `${shown}, but all four should have 14 and dairy`;
       });
+      await expectInPart([]);
     });
   },
 };
