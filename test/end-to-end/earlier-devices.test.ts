@@ -1,15 +1,29 @@
 /** The devices of earlier releases, compiled from git's history, cause no wrong value in a database with `fields`. */
 
 import { pathToFileURL } from 'node:url';
-import { describe, expect, it, type TestContext } from 'vitest';
+import { afterAll, describe, expect, it, type TestContext, vi } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
 import type { Doc, openDevice } from '../../src/sdk/device/device.ts';
-import { type Card, fields, noNetwork, RuledWorld, shownBy, soon, strategies, vote } from '../device/ruled-world.ts';
+import {
+  type Card,
+  type Cards,
+  fields,
+  noNetwork,
+  pullsOnly,
+  RuledWorld,
+  shownBy,
+  soon,
+  strategies,
+  vote,
+} from '../device/ruled-world.ts';
 import { runTextStory } from '../device/text-stories.ts';
 import { isLong } from '../runner/cases.ts';
-import { releasedLibrary } from './build.ts';
+import { releasedLibrary, releasedMain } from './build.ts';
+import { openHarness, type TestNode } from './harness.ts';
 
 const world = new RuledWorld();
+const harness = openHarness();
+afterAll(() => harness.close());
 
 async function openDeviceOf(version: string, { skip }: TestContext): Promise<typeof openDevice> {
   const path = releasedLibrary(version, 'device');
@@ -154,4 +168,71 @@ describe.each([{ resolver: 'merge' }, { fields }] as const)('under %j, a device 
     await shows({ col: 'dairy', votes: 1 });
     for (const person of people) expect(await person.sync().then(person.shown)).toEqual({ col: 'dairy', votes: 1 });
   });
+});
+
+let earlierNode: Promise<TestNode> | undefined;
+
+/** Sends the requests of one test to a node of 0.5.0. */
+async function switchToEarlierNode({ onTestFinished }: TestContext): Promise<void> {
+  earlierNode ??= harness.startNode({ main: () => releasedMain('0.5.0')! });
+  const { url } = await earlierNode;
+  const relay = vi
+    .spyOn(world.node, 'fetch')
+    .mockImplementation((asked, init) => fetch(String(asked).replace('http://localhost', url), init));
+  onTestFinished(() => relay.mockRestore());
+}
+
+// The undo writes the document itself, which no edit of 0.5.0 does.
+describe.each([
+  ['this release', { resolver: 'merge' }],
+  ['this release', { strategy: 'multi-leader', fields }],
+  ['0.5.0', { strategy: 'multi-leader', resolver: 'merge' }],
+  ['0.5.0', { strategy: 'multi-leader', fields }],
+] as const)('at a node of %s under %j, the undo of a deletion', (release, settings) => {
+  const remove = async (cards: Cards) => cards.remove((await cards.get('a'))!);
+  const before = { col: 'todo', title: 'tea', votes: 3 };
+  const meetings = [
+    { does: 'edits', ofOld: { col: 'done' }, ofAnn: { title: 'milk' }, end: { col: 'done', title: 'milk', votes: 3 } },
+    { does: 'deletes', end: before },
+    ...('fields' in settings
+      ? [{ does: 'votes', ofOld: vote(before), ofAnn: vote(before), end: { ...before, votes: 5 } }]
+      : []),
+  ];
+  const cases = meetings.flatMap((meeting) =>
+    ['old', 'new'].flatMap((last) => [true, false].map((pullsFirst) => ({ ...meeting, last, pullsFirst }))),
+  );
+
+  it.for(cases)(
+    'loses nothing when a device of 0.5.0 $does (last: $last, pulls first: $pullsFirst)',
+    async ({ end, last, ofAnn = {}, ofOld, pullsFirst }, context) => {
+      const open = await openDeviceOf('0.5.0', context);
+      if (release === '0.5.0') await switchToEarlierNode(context);
+      const { name, shows } = await world.board(settings, before);
+      const [old, ann] = [await world.person(name, { open }), await world.person(name)];
+      const [first, second] = last === 'old' ? [ann, old] : [old, ann];
+      const allShow = async (card: Card) => {
+        for (const person of [first, second]) expect(await person.sync()).toEqual([]);
+        await shows(card);
+        for (const person of [first, second]) expect(await person.sync().then(person.shown)).toEqual(card);
+      };
+      await (ofOld ? old.edit(() => ofOld) : old.tab(noNetwork, remove));
+      world.letTimePass();
+      await ann.tab(noNetwork, async (cards) => {
+        const seen = (await cards.get('a'))!;
+        await cards.remove(seen);
+        await cards.save(seen, ofAnn);
+      });
+      await first.sync();
+      // A device that cannot push has to merge by itself.
+      if (pullsFirst) await second.tab(pullsOnly, (cards) => expect.poll(() => shownBy(cards), soon).toEqual(end));
+      await allShow(end);
+
+      // Later edits and deletions inherit that write.
+      await old.edit(() => ({ col: 'archive' }));
+      await ann.edit(vote);
+      await allShow({ ...end, ...vote(end), col: 'archive' });
+      await old.tab(noNetwork, remove);
+      await allShow({});
+    },
+  );
 });
