@@ -1,6 +1,7 @@
 /** A program calls a device's `database` several times with one name. */
 
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { limits } from '../../src/core/config/config.ts';
 import { openNode } from '../../src/node.ts';
 import { type Doc, type Schema, SchemaError } from '../../src/sdk/client/client.ts';
 import { collect } from '../client/scene.ts';
@@ -213,6 +214,13 @@ it.each([1_000, 4_000])('syncs a selector with %i alternatives and an upgrade', 
   const { notes } = world.phone(await oldAndNewCards(), { selector, upgrade } as never);
   await notes.synced();
   expect([await idsIn(notes), await notes.get('other')]).toEqual([['new', 'old'], undefined]);
+});
+
+it("syncs a selector at a node's limit, although the upgrade widens it", async () => {
+  const $or = Array.from({ length: limits.selectorConditionsMax / 2 - 1 }, (_, at) => ({ title: at ? `t${at}` : 'a' }));
+  const { notes } = world.phone(await oldAndNewCards(), { selector: { $or }, upgrade } as never);
+  await notes.synced();
+  expect(await idsIn(notes)).toEqual(['new', 'old']);
 });
 
 it('syncs by the other conditions, if one has 2,000 fields', async () => {

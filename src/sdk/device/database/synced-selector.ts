@@ -8,7 +8,7 @@
  * values it turns into matching ones. A device that happens to have such a document tells the app.
  */
 
-import { isJsonObject } from '../../../core/document/json/json-values.ts';
+import { isJsonObject, isJsonPrimitive } from '../../../core/document/json/json-values.ts';
 import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
 import { deviceEntryLiveLeaves } from '../core/document-entry.ts';
 import type { DeviceSyncContext } from '../sync/sync-link.ts';
@@ -19,10 +19,26 @@ import { storedDocumentOf } from './stored-document.ts';
 
 /** A node limits the conditions of a selector, so widening adds no more tests than these. */
 const addedTestsMax = 200;
+/** As on a node that has the default limit. */
+const conditionsMax = 10_000;
 
-/** Takes and gives JSON. An invalid selector stays invalid, so that the node refuses it. */
+/** Takes and gives JSON, or `''` for all documents. An invalid selector stays invalid, so that the node refuses it. */
 export function selectorTextWithMissingFields(text: string): string {
-  return text && JSON.stringify(widen(JSON.parse(text), { isInField: false, negated: false }).condition);
+  if (!text) return text;
+  const given = JSON.parse(text);
+  const { condition } = widen(given, { isInField: false, negated: false });
+  const outgrowsLimit = countConditions(condition) > conditionsMax && countConditions(given) <= conditionsMax;
+  return outgrowsLimit ? '' : JSON.stringify(condition);
+}
+
+/** As core/query/selector.ts counts, which is too large for a page. */
+function countConditions(value: unknown, name = ''): number {
+  const isLookup = name === '$in' || name === '$nin';
+  const inner = isJsonPrimitive(value) ? [] : Object.entries(value as object);
+  return inner.reduce(
+    (sum, [key, each]) => sum + (isLookup && isJsonPrimitive(each) ? 0 : countConditions(each, key)),
+    1,
+  );
 }
 
 /** A new selector finds the documents of the former one in the replica. @throws Error for one that a view shows, and that it misses */
