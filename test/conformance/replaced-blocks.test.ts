@@ -136,6 +136,54 @@ const acts = Object.entries<Act>({
   'a tick that is taken back': { before: makeTask, act: (ben) => [true, false].map((is) => tick(ben, is)), lost: [] },
 });
 
+const enter = (column: number) => (editor: Editor) => editInTiptap(editor.doc, [1, column], pressEnter);
+const bolding = (column: number, length: number) => (editor: Editor) => bold(editor, column, length);
+const inTurn =
+  (...steps: readonly Act['act'][]) =>
+  (editor: Editor) => {
+    for (const step of steps) step(editor);
+  };
+const doing = (line: number, column: number, command: Parameters<typeof editInTiptap>[2]) => (editor: Editor) =>
+  editInTiptap(editor.doc, [line, column], command);
+
+/** Two people edit the line `Buy tea and ham`. */
+const splits = Object.entries<Omit<Act, 'act'> & Record<'ofAnn' | 'ofBen', Act['act']>>({
+  'a format in the tail': { ofAnn: enter(4), ofBen: bolding(8, 3), lost: ['<bold>and'] },
+  'a format that ends the tail': { ofAnn: enter(4), ofBen: bolding(12, 3), lost: ['<bold>ham'] },
+  'a format that is cut in two': { ofAnn: enter(4), ofBen: bolding(0, 7), lost: ['<bold>tea'] },
+  'a link that is cut in two': {
+    ofAnn: enter(5),
+    ofBen: (ben) => link(ben, 4, '/tea'),
+    lost: [`${linkTag('/tea')}ea`],
+  },
+  'a longer format': { before: bolding(0, 3), ofAnn: enter(4), ofBen: bolding(0, 7), lost: ['<bold>tea'] },
+  'a format beside an old one': {
+    before: bolding(12, 3),
+    ofAnn: enter(4),
+    ofBen: bolding(0, 7),
+    lost: ['<bold>tea'],
+  },
+  'a format, if typing goes on in both lines': {
+    ofAnn: inTurn(enter(4), doing(2, 0, typing('Green ')), doing(1, 4, typing('this:'))),
+    ofBen: bolding(0, 7),
+    lost: ['<bold>tea'],
+  },
+  'a format that ends at the split': { ofAnn: enter(7), ofBen: bolding(4, 3), lost: [] },
+  'an old format that is cut in two': {
+    before: bolding(0, 7),
+    ofAnn: enter(4),
+    ofBen: doing(1, 0, typing('!')),
+    lost: [],
+  },
+  'a format that both people give': { ofAnn: inTurn(bolding(0, 7), enter(4)), ofBen: bolding(0, 7), lost: [] },
+  'a format whose last letters are deleted': {
+    ofAnn: inTurn(doing(1, 13, deleting(2)), doing(0, 4, pressEnter), doing(1, 0, typing('Call Eve'))),
+    ofBen: bolding(8, 6),
+    lost: [],
+  },
+  'a format with a corrected letter': { ofAnn: doing(1, 5, deleting(1)), ofBen: bolding(0, 7), lost: [] },
+});
+
 function replaceBlock({ doc }: Editor): void {
   blocksOf(doc).delete(1);
   blocksOf(doc).push([element('heading', 'Buy tea')]);
@@ -297,13 +345,46 @@ describe('a merge', () => {
     }
   });
 
-  it('names a format that a split by Enter cuts in two', () => {
-    const { ann, before, ben } = apart();
-    editInTiptap(ann.doc, [1, 4], pressEnter);
-    bold(ben, 0, 7);
-    const clashes = clashesIn(mergeOf(before, ann.draft.value, ben.draft.value));
-    knownDefect(() => expect(clashes).toHaveLength(1));
+  /** The order decides whether Yjs deletes the markers that are left without letters, so only the clashes are equal. */
+  function mergeOfSplit(prepare: Act['act'], ofAnn: Act['act'], ofBen: Act['act']) {
+    const ann = writePlan(openText('Ann'));
+    prepare(ann);
+    const before = ann.draft.value!;
+    const ben = openText('Ben', before);
+    ofAnn(ann);
+    ofBen(ben);
+    const sides = [ann.draft.value, ben.draft.value];
+    const [one, other] = [mergeOf(before, ...sides), mergeOf(before, ...sides.toReversed())];
+    ann.draft.change(one);
+    ben.draft.change(other);
+    for (const clashes of [clashesIn(other), clashesIn(mergeOf(before, one, other)), clashesOf(ann), clashesOf(ben)])
+      expect(clashes).toEqual(clashesIn(one));
+    return clashesIn(one);
+  }
+
+  it.each(splits)('names what moved words lose of %s', (_, { before, lost, ofAnn, ofBen }) => {
+    const prepare = (ann: Editor) => [addHam, before].map((step) => step?.(ann));
+    expect(mergeOfSplit(prepare, ofAnn, ofBen)).toEqual(lost.map((words) => ['', words]));
   });
+
+  it(
+    'names exactly the moved letters of a format, wherever it and the split are',
+    () => {
+      const line = 'Buy tea and ham';
+      for (let seed = 0; seed < 4 * seeds; seed++) {
+        const { random } = new RichTextStory(seed);
+        const column = (min: number, max: number) => min + Math.floor(random.next() * (max - min + 1));
+        const [split, from] = [column(1, line.length), column(0, line.length - 1)];
+        const to = column(from + 1, line.length);
+        // Tiptap formats no spaces at the ends of a selection.
+        if (line[from] === ' ' || line[to - 1] === ' ') continue;
+        const moved = line.slice(Math.max(split, from), to);
+        const clashes = mergeOfSplit(addHam, enter(split), (ben) => bold(ben, from, to - from));
+        expect(clashes, `seed ${seed}`).toEqual(moved !== '' ? [['', `<bold>${moved.trim()}`]] : []);
+      }
+    },
+    timeout,
+  );
 
   it('names no format that the person who split the block had seen, and brings no removed clash back', () => {
     const { ann, before, ben } = apart();
@@ -410,6 +491,27 @@ it('an editor that collects garbage has one state, whichever of two deleted bloc
   expect(one).toEqual(other);
 });
 
+it('an editor sends one update for a format of a whole line, and of the head that a split has left of it', () => {
+  const ann = writePlan({ doc: new Doc() });
+  const whole = encodeStateAsUpdate(ann.doc);
+  enter(3)(ann);
+  const [one, other] = (
+    [
+      [whole, 7],
+      [encodeStateAsUpdate(ann.doc), 3],
+    ] as const
+  ).map(([state, length]) => {
+    const doc = Object.assign(new Doc(), { clientID: 1 });
+    applyUpdate(doc, state);
+    const updates: Uint8Array[] = [];
+    doc.on('update', (update: Uint8Array) => updates.push(update));
+    bold({ doc }, 0, length);
+    return updates;
+  });
+  expect(one).toHaveLength(1);
+  expect(one).toEqual(other);
+});
+
 describe.each([true, false])('live editing (history: %s)', (history) => {
   /** An editor whose edits go to the node only when the test sends them, and which gets no edits of others. */
   function delayed({ doc: from, provider }: LiveEditor) {
@@ -506,14 +608,60 @@ describe.each([true, false])('live editing (history: %s)', (history) => {
     await expectEverywhere([['', '<bold>']]);
   });
 
-  it('names the format of an editor that returns after Enter has moved its words', async () => {
+  describe.each(['Ann returns', 'Ben returns', 'Ann is slow', 'Ben is slow'])('when %s', (way) => {
+    it.each(splits)('names what moved words lose of %s', async (_, { before, lost, ofAnn, ofBen }) => {
+      const { ann, ben, world } = await together();
+      const stored = (mark: string) => expect.poll(async () => (await world.stored('a')).text, soon).toContain(mark);
+      for (const step of [addHam, before]) step?.(ann);
+      await expect.poll(() => yjsDocHasAllEditsOf(ben.doc, ann.doc), soon).toBe(true);
+      const isAnnLate = way.startsWith('Ann');
+      const [late, early] = isAnnLate ? [ann, ben] : [ben, ann];
+      const slow = way.endsWith('slow') ? delayed(late) : undefined;
+      if (slow === undefined) late.provider.disconnect();
+      (isAnnLate ? ofAnn : ofBen)(slow ?? late);
+      (isAnnLate ? ofBen : ofAnn)(early);
+      textOfBlock(early.doc, 0).insert(0, '1');
+      await stored('1');
+      textOfBlock((slow ?? late).doc, 0).insert(0, '2');
+      if (slow === undefined) late.provider.connect();
+      else slow.send();
+      await stored('2');
+      const clashes = clashesIn(await world.stored('a'));
+      // Without a history, the node has dropped the moved letters by then.
+      const isUnread = !history && !isAnnLate;
+      expect(clashes).toEqual(lost.map((words) => ['', isUnread ? words.replace(/>.*/, '>') : words]));
+      for (const editor of [ann, ben]) await expect.poll(() => clashesOf(editor), soon).toEqual(clashes);
+    });
+  });
+
+  it('makes no clash of formats and splits that follow each other', async () => {
+    const { ann, ben, expectEverywhere, world } = await together();
+    const steps = [addHam, bolding(4, 7), enter(8), bolding(0, 7), enter(2), bolding(0, 2), doing(0, 4, typing('s'))];
+    for (const [turn, step] of steps.entries()) {
+      const [one, other] = turn % 2 === 0 ? [ann, ben] : [ben, ann];
+      step(one);
+      await expect.poll(() => yjsDocHasAllEditsOf(other.doc, one.doc), soon).toBe(true);
+    }
+    await expect.poll(async () => (await world.stored('a')).text, soon).toMatch(/^Plans/);
+    await expectEverywhere([]);
+  });
+
+  it('has one clash at two nodes for a format that a split cuts in two', async () => {
+    const { ann, ben, expectEverywhere } = await together(await openTwo({}));
+    const [slowAnn, slowBen] = [delayed(ann), delayed(ben)];
+    enter(4)(slowAnn);
+    bold(slowBen, 0, 6);
+    for (const { send } of [slowAnn, slowBen]) send();
+    await expectEverywhere([['', '<bold>te']]);
+  });
+
+  it('names a format up to the end of the line that arrives after the split', async () => {
     const { ann, ben, world } = await together();
-    ben.provider.disconnect();
-    editInTiptap(ann.doc, [1, 4], pressEnter);
-    bold(ben, 4, 3);
-    editInTiptap(ben.doc, [0, 4], typing('s'));
+    const slowBen = delayed(ben);
+    enter(4)(ann);
+    inTurn(bolding(0, 7), doing(0, 4, typing('s')))(slowBen);
     await expect.poll(() => world.stored('a'), soon).toMatchObject({ text: 'Plan\nBuy \ntea' });
-    ben.provider.connect();
+    slowBen.send();
     await expect.poll(async () => (await world.stored('a')).text, soon).toMatch(/^Plans/);
     const clashes = clashesIn(await world.stored('a'));
     knownDefect(() => expect(clashes).toHaveLength(1));

@@ -13,6 +13,8 @@
 import { setImmediate } from 'node:timers/promises';
 import {
   applyUpdate,
+  createDeleteSet,
+  createSnapshot,
   type Doc,
   decodeSnapshot,
   decodeUpdate,
@@ -27,6 +29,7 @@ import {
 } from 'yjs';
 import { dropUnwantedTextHistory, keepsTextHistory } from '../../core/document/text/history-setting.ts';
 import { findLostWords, type LostWords } from '../../core/document/text/lost-words.ts';
+import { findFormatsMovedBetween, findFormatsMovedInUpdate } from '../../core/document/text/moved-formats.ts';
 import { createEmptyYjsDoc, yjsSnapshotHasAllEditsOf } from '../../core/document/text/shared-text.ts';
 import {
   countValuesOfYjsItem,
@@ -35,7 +38,12 @@ import {
   type YjsUpdateFragments,
 } from '../../core/document/text/split-updates.ts';
 import { findUnsentKeys } from '../../core/document/text/unsent-keys.ts';
-import { subtractYjsDeletions, unionYjsDeletions, type YjsDeletions } from '../../core/document/text/yjs-snapshots.ts';
+import {
+  subtractYjsDeletions,
+  unionYjsDeletions,
+  unionYjsSnapshots,
+  type YjsDeletions,
+} from '../../core/document/text/yjs-snapshots.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../../core/runtime/time-slices.ts';
 import { scheduleMergeJob } from '../../storage/database/conflicts/merge-queue.ts';
 import { isFormattingCleanupOnly } from './formatting-cleanup.ts';
@@ -197,7 +205,9 @@ export class TimeSlicedYjsDoc {
     before: AppliedTextChange['before'] | undefined,
   ): readonly LostWords[] {
     const [made, retried] = [unionYjsDeletions(this.#deletions.made.splice(0)), this.#deletions.retried.splice(0)];
-    if (before === undefined || (made.clients.size === 0 && !isReturningEditor)) return [];
+    if (before === undefined) return [];
+    const moved = this.#findMovedFormats(edits, known, before, made);
+    if (made.clients.size === 0 && !isReturningEditor) return moved;
     const [own, awaited] = [decodeSnapshot(edits.snapshot).ds, unionYjsDeletions(retried)];
     const sent = unionYjsDeletions([own, awaited]);
     // Either the sender has deleted the line, which this text showed until now, or the sender has typed into it.
@@ -212,8 +222,27 @@ export class TimeSlicedYjsDoc {
       hadDeleterSeen,
       wasShown,
     });
-    if (!isReturningEditor) return lost;
-    return [...lost, ...findUnsentKeys(this.doc, { before, made, sent: subtractYjsDeletions(own, awaited) })];
+    if (!isReturningEditor) return [...lost, ...moved];
+    const unsent = findUnsentKeys(this.doc, { before, made, sent: subtractYjsDeletions(own, awaited) });
+    return [...lost, ...moved, ...unsent];
+  }
+
+  #findMovedFormats(
+    edits: YjsUpdateFragments,
+    known: YjsEditOriginAndTenant['known'],
+    before: AppliedTextChange['before'],
+    made: YjsDeletions,
+  ): readonly LostWords[] {
+    const { doc } = this;
+    if (before.size === 0) return [];
+    if (known === undefined) return findFormatsMovedInUpdate(doc, before, made);
+    const here = createSnapshot(subtractYjsDeletions(snapshot(doc).ds, made), before);
+    // An editor may have typed more since it told its state vector.
+    const sender = unionYjsSnapshots([
+      decodeSnapshot(edits.snapshot),
+      createSnapshot(createDeleteSet(), new Map(known)),
+    ]);
+    return [...findFormatsMovedBetween(doc, doc, here, sender), ...findFormatsMovedBetween(doc, doc, sender, here)];
   }
 
   async #applyInSlices(edits: YjsUpdateFragments, { mustGoOn, origin, tenant }: YjsEditOriginAndTenant): Promise<void> {

@@ -95,13 +95,13 @@ function valuesOf(element: XmlElement | XmlText, name: string) {
   return all;
 }
 
-function spansOf(line: XmlText, isShown: (piece: ID) => boolean) {
+export function spansOf(line: XmlText, isShown: (piece: ID) => boolean, lettersOf = lettersOfYjsItem) {
   const letters: IdentifiedLetter[] = [];
   const latest = new Map<string, Marker>();
   const spans: (readonly [start: Marker | undefined, end: Marker | undefined])[] = [];
   for (const item of yjsItemsOf(line)) {
     const { content, id } = item;
-    for (const letter of lettersOfYjsItem(item)) if (isShown(letter)) letters.push(letter);
+    for (const letter of lettersOf(item)) if (isShown(letter)) letters.push(letter);
     if (!(content instanceof ContentFormat && isShown(id))) continue;
     const marker = { id, key: content.key, value: content.value, at: letters.length };
     spans.push([latest.get(marker.key), marker]);
@@ -111,22 +111,8 @@ function spansOf(line: XmlText, isShown: (piece: ID) => boolean) {
   return { letters, spans };
 }
 
-/**
- * Enter deletes the tail of a line, and writes it anew. The markers of a format there stay in the line, without their letters.
- * @param wasDeletedWithout whether a side has deleted the letter, and lacks the marker
- */
-export function findEmptiedFormats(
-  line: XmlText,
-  wasShown: (piece: ID) => boolean,
-  wasDeletedWithout: (letter: ID, marker: ID) => boolean,
-) {
-  const { letters, spans } = spansOf(line, wasShown);
-  return spans.flatMap(([start, end]) => {
-    if (start === undefined || start.value === null) return [];
-    const own = letters.slice(start.at, end?.at);
-    if (own.length === 0 || !own.every((letter) => wasDeletedWithout(letter, start.id))) return [];
-    return tagOf(start.id, start.key, isJsonObject(start.value) ? Object.entries(start.value) : [], own);
-  });
+export function tagOfFormat({ id, key, value }: Marker, letters: readonly IdentifiedLetter[]) {
+  return tagOf(id, key, isJsonObject(value) ? Object.entries(value) : [], letters);
 }
 
 function formatsOf(line: XmlText, { isLost, wasShown }: Join) {
@@ -140,7 +126,7 @@ function formatsOf(line: XmlText, { isLost, wasShown }: Join) {
     if (lost.length === 1 && outside !== undefined && isLost(outside)) return [];
     const from = start?.at ?? first.at;
     const own = letters.slice(from, Math.min(end?.at ?? from, from + lettersMax));
-    return tagOf(first.id, first.key, isJsonObject(start?.value) ? Object.entries(start.value) : [], own);
+    return tagOfFormat({ ...first, value: start?.value ?? {} }, own);
   });
 }
 

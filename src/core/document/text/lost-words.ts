@@ -10,11 +10,10 @@
  * 2. A record has whole words, because an editor that sends a difference takes some letters of a new word from its neighbour.
  * 3. A line has one record. Replicas lose different parts of what somebody types, so a record names its letters, and a join unites them.
  * 4. A record gives way only to one with more letters, or with the same ones and a lower key. So crossing joins never delete both.
- * 5. A lost element, attribute or format has a record of its own, which begins with a tag (lost-tags.ts).
+ * 5. A lost element, attribute or format has a record of its own, which begins with a tag (lost-tags.ts, moved-formats.ts).
  */
 
 import {
-  ContentFormat,
   ContentType,
   type Doc,
   getItem,
@@ -39,7 +38,8 @@ import {
   runsOfLetters,
   yjsItemsOf,
 } from './line-letters.ts';
-import { findEmptiedFormats, findLostTags, type YjsJoinKnowledge } from './lost-tags.ts';
+import { findLostTags, type YjsJoinKnowledge } from './lost-tags.ts';
+import { findFormatsMovedBetween } from './moved-formats.ts';
 import { isTextPieceInYjsSnapshot } from './text-pieces.ts';
 import { subtractYjsDeletions, unionYjsDeletions, type YjsDeletions } from './yjs-snapshots.ts';
 
@@ -61,25 +61,11 @@ export function findWordsLostInJoin(joined: Doc, sides: readonly YjsJoinSide[]):
   const lost = subtractYjsDeletions(deleted, unionYjsDeletions(sides.map(({ state }) => state.ds)));
   const hadDeleterSeen = (id: ID, block: ID) =>
     sides.some(({ state }) => isDeleted(state.ds, block) && isTextPieceInYjsSnapshot(state, { id }));
-  const wasDeletedWithout = (letter: ID, id: ID) =>
-    sides.some(({ state }) => isDeleted(state.ds, letter) && !isTextPieceInYjsSnapshot(state, { id }));
-  const isNew = (id: ID) => sides.some(({ state }) => !isTextPieceInYjsSnapshot(state, { id }));
   return sides.flatMap(({ doc, state }) => {
     const wasShown = (id: ID) => isTextPieceInYjsSnapshot(state, { id }) && !isDeleted(state.ds, id);
-    const emptied = linesWithMarker(doc, (id) => wasShown(id) && isNew(id))
-      .filter((line) => !isDeleted(deleted, line._item!.id))
-      .flatMap((line) => findEmptiedFormats(line, wasShown, wasDeletedWithout));
-    return [...findLostWords(doc, lost, { joined, hadDeleterSeen, wasShown }), ...emptied];
+    const moved = sides.flatMap((other) => findFormatsMovedBetween(joined, doc, state, other.state));
+    return [...findLostWords(doc, lost, { joined, hadDeleterSeen, wasShown }), ...moved];
   });
-}
-
-function linesWithMarker(doc: Doc, isWanted: (marker: ID) => boolean): readonly XmlText[] {
-  const lines = new Set<XmlText>();
-  for (const pieces of doc.store.clients.values())
-    for (const piece of pieces)
-      if (piece instanceof Item && piece.content instanceof ContentFormat && isWanted(piece.id))
-        if (piece.parent instanceof XmlText && piece.parent._item) lines.add(piece.parent);
-  return [...lines];
 }
 
 export function findLostWords(doc: Doc, lost: YjsDeletions, known: YjsJoinKnowledge): readonly LostWords[] {
