@@ -4,12 +4,14 @@ import { createEncoder, toUint8Array, writeVarUint } from 'lib0/encoding';
 import { afterEach, describe, expect, it } from 'vitest';
 import { writeUpdate } from 'y-protocols/sync';
 import { messageSync } from 'y-websocket';
-import { applyUpdate, Doc, encodeStateAsUpdate, type XmlElement } from 'yjs';
+import { applyUpdate, Doc, encodeStateAsUpdate, UndoManager, type XmlElement } from 'yjs';
 import { listConcurrentLineEdits } from '../../src/core/document/text/concurrent-line-edits.ts';
 import { disableTextHistory, dropUnwantedTextHistory } from '../../src/core/document/text/history-setting.ts';
 import { attachCrdtState, yjsDocHasAllEditsOf } from '../../src/core/document/text/shared-text.ts';
+import { fragmentYjsUpdates } from '../../src/core/document/text/split-updates.ts';
 import { sha256Digest128 as digest } from '../../src/core/runtime/digest.ts';
 import { SharedText } from '../../src/sdk/device/text/text.ts';
+import { TimeSlicedYjsDoc } from '../../src/server/collaborate/time-sliced-yjs-doc.ts';
 import { LoneNode } from '../device/lone-node.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
 import { sizeOfRun } from '../runner/cases.ts';
@@ -242,6 +244,39 @@ describe.each([true, false])('random stories (history: %s)', (history) => {
       clashes += inClashes.length;
     }
     expect(clashes).toBeGreaterThan(0);
+  });
+
+  it('have no clash while a live editor types, formats, splits and undoes alone', { timeout }, async () => {
+    for (let seed = 0; seed < 4 * seeds; seed++) {
+      const { random } = new RichTextStory(seed);
+      const [doc, updates] = [new Doc(), [] as Uint8Array[]];
+      doc.on('update', (update: Uint8Array) => updates.push(update));
+      if (!history) disableTextHistory(doc);
+      addHam(writePlan({ doc }));
+      const undoing = new UndoManager(blocksOf(doc), { captureTimeout: 0 });
+      const live = new TimeSlicedYjsDoc(({ lost }) => expect(lost, `seed ${seed}`).toEqual([]));
+      const below = (limit: number) => Math.floor(random.next() * limit);
+      for (let step = 0; step < 30; step++) {
+        const lines = linesShownBy(doc);
+        const line = below(lines.length);
+        const column = below(lines[line]!.length + 1);
+        const length = random.pick([below(lines[line]!.length - column + 1), lines[line]!.length - column]);
+        const formats = ['bold', 'italic'].map((name) => toggling(name, length));
+        const command = random.pick([
+          ...formats,
+          typing('a tea'),
+          deleting(length),
+          pressEnter,
+          'undo',
+          'redo',
+        ] as const);
+        if (typeof command === 'string') undoing[command]();
+        else editInTiptap(doc, [line, column], command);
+        for (const update of updates.splice(0))
+          await live.apply(fragmentYjsUpdates([update])!, { origin: 'editor', tenant: 'database:pages' });
+        if (random.next() < 0.5) live.dropUnwantedHistory();
+      }
+    }
   });
 
   // Two people who replace one block each make a copy of its words.

@@ -29,7 +29,11 @@ import {
 } from 'yjs';
 import { dropUnwantedTextHistory, keepsTextHistory } from '../../core/document/text/history-setting.ts';
 import { findLostWords, type LostWords } from '../../core/document/text/lost-words.ts';
-import { findFormatsMovedBetween, findFormatsMovedInUpdate } from '../../core/document/text/moved-formats.ts';
+import {
+  deletedLettersOf,
+  findFormatsMovedBetween,
+  findFormatsMovedInUpdate,
+} from '../../core/document/text/moved-formats.ts';
 import { createEmptyYjsDoc, yjsSnapshotHasAllEditsOf } from '../../core/document/text/shared-text.ts';
 import {
   countValuesOfYjsItem,
@@ -116,6 +120,8 @@ export class TimeSlicedYjsDoc {
   #pendingBytes = 0;
   #values = 0;
   #bytes = 0;
+  /** A format that is on its way may still name them. */
+  #droppedLetters = createDeleteSet();
   readonly #onChange: (change: AppliedTextChange) => void;
   /** The transactions of the change that is being applied. */
   #partial: { readonly before: AppliedTextChange['before']; readonly updates: Uint8Array[] } | undefined;
@@ -161,6 +167,7 @@ export class TimeSlicedYjsDoc {
   /** To be called within {@link runExclusive}. The dropped contents then count towards no limit. */
   dropUnwantedHistory(): void {
     if (keepsTextHistory(this.doc)) return;
+    this.#droppedLetters = unionYjsDeletions([this.#droppedLetters, deletedLettersOf(this.doc)]);
     dropUnwantedTextHistory(this.doc);
     this.#bytes = encodeStateAsUpdate(this.doc).length;
     this.#values = 0;
@@ -235,7 +242,7 @@ export class TimeSlicedYjsDoc {
   ): readonly LostWords[] {
     const { doc } = this;
     if (before.size === 0) return [];
-    if (known === undefined) return findFormatsMovedInUpdate(doc, before, made);
+    if (known === undefined) return findFormatsMovedInUpdate(doc, before, made, this.#droppedLetters);
     const here = createSnapshot(subtractYjsDeletions(snapshot(doc).ds, made), before);
     // An editor may have typed more since it told its state vector.
     const sender = unionYjsSnapshots([

@@ -12,7 +12,9 @@ import { equalityDeep } from 'lib0/function';
 import {
   ContentDeleted,
   ContentFormat,
+  ContentString,
   ContentType,
+  createDeleteSet,
   createID,
   type Doc,
   findIndexSS,
@@ -75,12 +77,15 @@ export function findFormatsMovedBetween(joined: Doc, doc: Doc, formatter: Snapsh
  * letter, or that lose letters while another line is made, so a typed key costs nothing.
  * @param before the state vector without the update
  * @param made what the update has deleted
+ * @param dropped the deleted letters of which a text without a history has only the length. Other lengths may have been markers
  */
-export function findFormatsMovedInUpdate(doc: Doc, before: Clocks, made: YjsDeletions) {
+export function findFormatsMovedInUpdate(doc: Doc, before: Clocks, made: YjsDeletions, dropped: YjsDeletions) {
   const added = itemsSince(doc, before);
   const isNew = ({ client, clock }: ID) => clock >= (before.get(client) ?? 0);
   const isThere = (id: ID) => !getItem(doc.store, id).deleted;
   const wasKept = () => false;
+  const isLetter = (id: ID) => getItem(doc.store, id).content instanceof ContentString || isDeleted(dropped, id);
+  const wasDeletedBefore = (id: ID) => !isThere(id) && !isNew(id) && !isDeleted(made, id) && isLetter(id);
 
   const newLines = linesAmong(added);
   const deleted: Item[] = [];
@@ -98,18 +103,14 @@ export function findFormatsMovedInUpdate(doc: Doc, before: Clocks, made: YjsDele
   };
 
   // Yjs puts a marker behind the deleted pieces that its author knows of. So its author still saw the letter after it.
+  // An undo puts it before the old marker instead.
   const seen = new Set<Item>();
-  for (const { content, deleted, origin, rightOrigin } of added) {
-    if (deleted || !(content instanceof ContentFormat) || rightOrigin === null) continue;
-    const next = getItem(doc.store, rightOrigin);
-    if (!next.deleted || next.content instanceof ContentFormat || isNew(next.id) || isDeleted(made, next.id)) continue;
-    // A bare length may have been a marker, and an undo puts the new marker before the old one.
-    const isInGap = origin !== null && !isThere(origin);
-    if (!(next.content instanceof ContentDeleted) || isInGap || endsLine(next)) seen.add(next);
-  }
+  for (const { content, deleted, rightOrigin } of added)
+    if (!deleted && content instanceof ContentFormat && rightOrigin !== null && wasDeletedBefore(rightOrigin))
+      seen.add(getItem(doc.store, rightOrigin));
   const lateFormats = linesAround([...seen]).map((line) => {
     const gone = gapsAround(line, (item) => seen.has(item));
-    const wasDeleted = (id: ID) => gone.has(getItem(doc.store, id)) && !isNew(id) && !isDeleted(made, id);
+    const wasDeleted = (id: ID) => gone.has(getItem(doc.store, id)) && wasDeletedBefore(id);
     let neighbours: CopiedLines | undefined;
     const race: Race = {
       wasShown: (id) => isThere(id) || wasDeleted(id),
@@ -123,6 +124,23 @@ export function findFormatsMovedInUpdate(doc: Doc, before: Clocks, made: YjsDele
   return [...linesAround(deleted).map((line) => [line, lateSplit] as const), ...lateFormats]
     .filter(([line]) => !line._item!.deleted)
     .flatMap(([line, race]) => findMovedFormats(line, race));
+}
+
+/** The deleted letters of all lines, as far as the document still has them. */
+export function deletedLettersOf({ store }: Doc): YjsDeletions {
+  const letters = createDeleteSet();
+  for (const [client, pieces] of store.clients) {
+    const ranges = pieces.flatMap((piece) =>
+      piece.deleted &&
+      piece instanceof Item &&
+      piece.content instanceof ContentString &&
+      piece.parent instanceof XmlText
+        ? { clock: piece.id.clock, len: piece.length }
+        : [],
+    );
+    if (ranges.length > 0) letters.clients.set(client, ranges);
+  }
+  return letters;
 }
 
 function findMovedFormats(line: XmlText, { copies, wasDeleted, wasKept, wasShown, wasUnseen }: Race) {
@@ -188,12 +206,6 @@ function gapsAround(line: XmlText, isWanted: (item: Item) => boolean): ReadonlyS
     else gaps.push([]);
   }
   return new Set(gaps.filter((gap) => gap.some(isWanted)).flat());
-}
-
-function endsLine(item: Item): boolean {
-  let next = item.right;
-  while (next !== null && (next.deleted || !next.countable)) next = next.right;
-  return next === null;
 }
 
 /** The nearest line with letters on one side, if there is one. */
