@@ -132,15 +132,23 @@ describe.each(databases)('under %j', (settings) => {
     ]);
   });
 
-  it("the manual's upgrade moves what an old app writes, at the same time or later", async () => {
-    const upgrade: Upgrade = ({ name, ...item }) => ({ ...item, title: name ?? item.title ?? '' });
+  it("the manual's upgrade keeps what an old app writes under the old name, beside the new app's value", async () => {
+    const upgrade: Upgrade = ({ name, ...item }) => ({
+      ...item,
+      title: [item.title, name].filter(Boolean).join(' / '),
+    });
     const { name, person, sidesAfter } = await household({ votes: 1 }, upgrade);
     const [ben, cleo] = [await world.person(name), await person()];
-    for (const written of ['milk', 'oat milk']) {
-      await ben.edit(() => ({ name: written }) as Card);
-      if (written === 'milk') await cleo.edit(() => ({ votes: 2 }));
-      expect(await sidesAfter(ben, cleo)).toHaveLength(1);
-      await cleo.tab(noNetwork, async (cards) => expect(await cards.get('a')).toMatchObject({ title: written }));
+    const rounds = [
+      ['milk', { votes: 2 }, 'milk'],
+      ['oat milk', { title: 'soy milk' }, 'soy milk / oat milk'],
+    ] as const;
+    for (const [ofBen, ofCleo, title] of rounds) {
+      await ben.edit(() => ({ name: ofBen }) as Card);
+      await cleo.edit(() => ofCleo);
+      await sidesAfter(ben, cleo);
+      await cleo.edit(() => ({ votes: 3, col: ofBen }));
+      expect(await sidesAfter(cleo, ben)).toEqual([{ col: ofBen, title, votes: 3 }]);
     }
   });
 
