@@ -4,7 +4,15 @@ import { createEncoder, toUint8Array, writeVarUint } from 'lib0/encoding';
 import { afterEach, describe, expect, it } from 'vitest';
 import { writeUpdate } from 'y-protocols/sync';
 import { messageSync } from 'y-websocket';
-import { applyUpdate, Doc, encodeStateAsUpdate, UndoManager, type XmlElement } from 'yjs';
+import {
+  applyUpdate,
+  Doc,
+  decodeStateVector,
+  encodeStateAsUpdate,
+  encodeStateVector,
+  UndoManager,
+  type XmlElement,
+} from 'yjs';
 import { listConcurrentLineEdits } from '../../src/core/document/text/concurrent-line-edits.ts';
 import { disableTextHistory, dropUnwantedTextHistory } from '../../src/core/document/text/history-setting.ts';
 import { attachCrdtState, yjsDocHasAllEditsOf } from '../../src/core/document/text/shared-text.ts';
@@ -246,16 +254,19 @@ describe.each([true, false])('random stories (history: %s)', (history) => {
     expect(clashes).toBeGreaterThan(0);
   });
 
-  it('have no clash while a live editor types, formats, splits and undoes alone', { timeout }, async () => {
+  it('have no clash while a live editor types, formats, splits, undoes and returns alone', { timeout }, async () => {
     for (let seed = 0; seed < 4 * seeds; seed++) {
       const { random } = new RichTextStory(seed);
-      const [doc, updates] = [new Doc(), [] as Uint8Array[]];
+      const [doc, updates] = [new Doc({ gc: seed % 2 === 0 }), [] as Uint8Array[]];
       doc.on('update', (update: Uint8Array) => updates.push(update));
       if (!history) disableTextHistory(doc);
       addHam(writePlan({ doc }));
       const undoing = new UndoManager(blocksOf(doc), { captureTimeout: 0 });
       const live = new TimeSlicedYjsDoc(({ lost }) => expect(lost, `seed ${seed}`).toEqual([]));
       const below = (limit: number) => Math.floor(random.next() * limit);
+      const send = (update: Uint8Array, more = {}) =>
+        live.apply(fragmentYjsUpdates([update])!, { origin: 'editor', tenant: 'database:pages', ...more });
+      let isAway = false;
       for (let step = 0; step < 30; step++) {
         const lines = linesShownBy(doc);
         const line = below(lines.length);
@@ -272,8 +283,12 @@ describe.each([true, false])('random stories (history: %s)', (history) => {
         ] as const);
         if (typeof command === 'string') undoing[command]();
         else editInTiptap(doc, [line, column], command);
-        for (const update of updates.splice(0))
-          await live.apply(fragmentYjsUpdates([update])!, { origin: 'editor', tenant: 'database:pages' });
+        for (const update of updates.splice(0)) if (!isAway) await send(update);
+        if (isAway && random.next() < 0.3) {
+          const known = decodeStateVector(encodeStateVector(doc));
+          await send(encodeStateAsUpdate(doc, encodeStateVector(live.doc)), { known, isReturningEditor: true });
+          isAway = false;
+        } else isAway ||= random.next() < 0.1;
         if (random.next() < 0.5) live.dropUnwantedHistory();
       }
     }
@@ -547,6 +562,21 @@ it('an editor sends one update for a format of a whole line, and of the head tha
   expect(one).toEqual(other);
 });
 
+it('an editor has one state, whether it has split a line before it heard of a format, or has moved the words without it', () => {
+  const ben = writePlan({ doc: new Doc() });
+  const plain = encodeStateAsUpdate(ben.doc);
+  bold(ben, 0, 7);
+  const [one, other] = [plain, encodeStateAsUpdate(ben.doc)].map((state) => {
+    const doc = Object.assign(new Doc(), { clientID: 1 });
+    applyUpdate(doc, state);
+    textOfBlock(doc, 1).delete(4, 3);
+    blocksOf(doc).push([paragraph('tea')]);
+    applyUpdate(doc, encodeStateAsUpdate(ben.doc));
+    return encodeStateAsUpdate(doc);
+  });
+  expect(one).toEqual(other);
+});
+
 describe.each([true, false])('live editing (history: %s)', (history) => {
   /** An editor whose edits go to the node only when the test sends them, and which gets no edits of others. */
   function delayed({ doc: from, provider }: LiveEditor) {
@@ -643,7 +673,8 @@ describe.each([true, false])('live editing (history: %s)', (history) => {
     await expectEverywhere([['', '<bold>']]);
   });
 
-  describe.each(['Ann returns', 'Ben returns', 'Ann is slow', 'Ben is slow'])('when %s', (way) => {
+  const ways = ['Ann returns', 'Ben returns', 'Ann is slow', 'Ben is slow', 'Ben hears of the split, and returns'];
+  describe.each(ways)('when %s', (way) => {
     it.each(splits)('names what moved words lose of %s', async (_, { before, lost, ofAnn, ofBen }) => {
       const { ann, ben, world } = await together();
       const stored = (mark: string) => expect.poll(async () => (await world.stored('a')).text, soon).toContain(mark);
@@ -657,6 +688,7 @@ describe.each([true, false])('live editing (history: %s)', (history) => {
       (isAnnLate ? ofBen : ofAnn)(early);
       textOfBlock(early.doc, 0).insert(0, '1');
       await stored('1');
+      if (way.includes('hears')) applyUpdate(Object.assign(ben.doc, { gc: false }), encodeStateAsUpdate(ann.doc));
       textOfBlock((slow ?? late).doc, 0).insert(0, '2');
       if (slow === undefined) late.provider.connect();
       else slow.send();
@@ -698,6 +730,19 @@ describe.each([true, false])('live editing (history: %s)', (history) => {
     await expect.poll(() => world.stored('a'), soon).toMatchObject({ text: 'Plan\nBuy \ntea' });
     slowBen.send();
     await expect.poll(async () => (await world.stored('a')).text, soon).toMatch(/^Plans/);
+    const clashes = clashesIn(await world.stored('a'));
+    knownDefect(() => expect(clashes).toHaveLength(1));
+  });
+
+  it('names the format of moved words when the editor that has split them returns, and has heard of it', async () => {
+    const { ann, ben, world } = await together();
+    ann.provider.disconnect();
+    enter(4)(ann);
+    inTurn(bolding(0, 7), doing(0, 4, typing('s')))(ben);
+    await expect.poll(async () => (await world.stored('a')).text, soon).toMatch(/^Plans/);
+    applyUpdate(ann.doc, encodeStateAsUpdate(ben.doc));
+    ann.provider.connect();
+    await expect.poll(() => world.stored('a'), soon).toMatchObject({ text: 'Plans\nBuy \ntea' });
     const clashes = clashesIn(await world.stored('a'));
     knownDefect(() => expect(clashes).toHaveLength(1));
   });

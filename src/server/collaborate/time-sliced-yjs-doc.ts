@@ -32,7 +32,8 @@ import { findLostWords, type LostWords } from '../../core/document/text/lost-wor
 import {
   deletedLettersOf,
   findFormatsMovedBetween,
-  findFormatsMovedInUpdate,
+  findFormatsOfLateSplit,
+  findLateFormats,
 } from '../../core/document/text/moved-formats.ts';
 import { createEmptyYjsDoc, yjsSnapshotHasAllEditsOf } from '../../core/document/text/shared-text.ts';
 import {
@@ -208,12 +209,13 @@ export class TimeSlicedYjsDoc {
   /** @param before undefined when the edits have changed nothing */
   #takeLostWords(
     edits: YjsUpdateFragments,
-    { isReturningEditor, known }: YjsEditOriginAndTenant,
+    source: YjsEditOriginAndTenant,
     before: AppliedTextChange['before'] | undefined,
   ): readonly LostWords[] {
+    const { isReturningEditor, known } = source;
     const [made, retried] = [unionYjsDeletions(this.#deletions.made.splice(0)), this.#deletions.retried.splice(0)];
     if (before === undefined) return [];
-    const moved = this.#findMovedFormats(edits, known, before, made);
+    const moved = this.#findMovedFormats(edits, source, before, made);
     if (made.clients.size === 0 && !isReturningEditor) return moved;
     const [own, awaited] = [decodeSnapshot(edits.snapshot).ds, unionYjsDeletions(retried)];
     const sent = unionYjsDeletions([own, awaited]);
@@ -236,20 +238,25 @@ export class TimeSlicedYjsDoc {
 
   #findMovedFormats(
     edits: YjsUpdateFragments,
-    known: YjsEditOriginAndTenant['known'],
+    { isReturningEditor, known }: YjsEditOriginAndTenant,
     before: AppliedTextChange['before'],
     made: YjsDeletions,
   ): readonly LostWords[] {
     const { doc } = this;
     if (before.size === 0) return [];
-    if (known === undefined) return findFormatsMovedInUpdate(doc, before, made, this.#droppedLetters);
+    const update = { before, made, dropped: this.#droppedLetters };
+    if (known === undefined) return [...findFormatsOfLateSplit(doc, update), ...findLateFormats(doc, update)];
     const here = createSnapshot(subtractYjsDeletions(snapshot(doc).ds, made), before);
     // An editor may have typed more since it told its state vector.
     const sender = unionYjsSnapshots([
       decodeSnapshot(edits.snapshot),
       createSnapshot(createDeleteSet(), new Map(known)),
     ]);
-    return [...findFormatsMovedBetween(doc, doc, here, sender), ...findFormatsMovedBetween(doc, doc, sender, here)];
+    return [
+      ...findFormatsMovedBetween(doc, doc, here, sender),
+      ...findFormatsMovedBetween(doc, doc, sender, here),
+      ...(isReturningEditor ? findLateFormats(doc, update, sender.ds) : []),
+    ];
   }
 
   async #applyInSlices(edits: YjsUpdateFragments, { mustGoOn, origin, tenant }: YjsEditOriginAndTenant): Promise<void> {

@@ -68,62 +68,79 @@ export function findFormatsMovedBetween(joined: Doc, doc: Doc, formatter: Snapsh
     (item) => item.content instanceof ContentFormat && wasShown(item.id),
   );
   return linesAround(markers)
-    .filter(({ _item }) => !getItem(joined.store, _item!.id).deleted)
+    .filter(({ _item }) => isIn(joined, _item!.id))
     .flatMap((line) => findMovedFormats(line, race));
 }
 
-/**
- * For the update of a connected editor, which the document has just taken. It reads only lines that get a marker beside a deleted
- * letter, or that lose letters while another line is made, so a typed key costs nothing.
- * @param before the state vector without the update
- * @param made what the update has deleted
- * @param dropped the deleted letters of which a text without a history has only the length. Other lengths may have been markers
- */
-export function findFormatsMovedInUpdate(doc: Doc, before: Clocks, made: YjsDeletions, dropped: YjsDeletions) {
-  const added = itemsSince(doc, before);
-  const isNew = ({ client, clock }: ID) => clock >= (before.get(client) ?? 0);
-  const isThere = (id: ID) => !getItem(doc.store, id).deleted;
-  const wasKept = () => false;
-  const isLetter = (id: ID) => getItem(doc.store, id).content instanceof ContentString || isDeleted(dropped, id);
-  const wasDeletedBefore = (id: ID) => !isThere(id) && !isNew(id) && !isDeleted(made, id) && isLetter(id);
+/** An update of an editor, which the document has just taken. */
+export interface AppliedUpdate {
+  /** The state vector without it. */
+  readonly before: Clocks;
+  /** What it has deleted. */
+  readonly made: YjsDeletions;
+  /** The deleted letters of which a text without a history has only the length. Other lengths may have been markers. */
+  readonly dropped: YjsDeletions;
+}
 
-  const newLines = linesAmong(added);
+/** For a connected editor's Enter that follows somebody's format. It reads only lines that lose letters while another line is made. */
+export function findFormatsOfLateSplit(doc: Doc, { before, made }: AppliedUpdate) {
+  const newLines = linesAmong(itemsSince(doc, before));
+  if (newLines.length === 0) return [];
   const deleted: Item[] = [];
-  if (newLines.length > 0)
-    doc.transact((transaction) =>
-      iterateDeletedStructs(transaction, made, (piece) => piece instanceof Item && deleted.push(piece)),
-    );
+  doc.transact((transaction) =>
+    iterateDeletedStructs(transaction, made, (piece) => piece instanceof Item && deleted.push(piece)),
+  );
   let copies: CopiedLines | undefined;
-  const lateSplit: Race = {
-    wasShown: (id) => !isNew(id) && (isThere(id) || isDeleted(made, id)),
+  const race: Race = {
+    wasShown: (id) => !isNewSince(before, id) && (isIn(doc, id) || isDeleted(made, id)),
     wasDeleted: (id) => isDeleted(made, id),
-    wasKept,
-    wasUnseen: (id) => isThere(id) && 'perhaps',
+    wasKept: () => false,
+    wasUnseen: (id) => isIn(doc, id) && 'perhaps',
     copies: () => (copies ??= new CopiedLines(newLines)),
   };
+  return linesAround(deleted).flatMap((line) => (line._item!.deleted ? [] : findMovedFormats(line, race)));
+}
+
+/**
+ * For a format that follows somebody's Enter. It reads only lines that get a marker beside a deleted letter, so a typed key costs nothing.
+ * @param heard the deletions of a returning editor. If it has heard of the Enter, its state does not tell that its format came first,
+ *   and Yjs has deleted the markers that have no letters left
+ */
+export function findLateFormats(doc: Doc, { before, dropped, made }: AppliedUpdate, heard?: YjsDeletions) {
+  const itemAt = (id: ID) => getItem(doc.store, id);
+  const isNew = (id: ID) => isNewSince(before, id);
+  const isLetter = (id: ID) => itemAt(id).content instanceof ContentString || isDeleted(dropped, id);
+  const wasDeletedBefore = (id: ID) => !isIn(doc, id) && !isNew(id) && !isDeleted(made, id) && isLetter(id);
+  const isMarker = ({ content, deleted, id }: Item) =>
+    content instanceof ContentFormat && isNew(id) && (heard !== undefined || !deleted);
 
   // Yjs puts a marker behind the deleted pieces that its author knows of. So its author still saw the letter after it.
   // An undo puts it before the old marker instead.
   const seen = new Set<Item>();
-  for (const { content, deleted, rightOrigin } of added)
-    if (!deleted && content instanceof ContentFormat && rightOrigin !== null && wasDeletedBefore(rightOrigin))
-      seen.add(getItem(doc.store, rightOrigin));
-  const lateFormats = linesAround([...seen]).map((line) => {
+  for (const { rightOrigin: next } of itemsSince(doc, before).filter(isMarker))
+    if (next !== null && wasDeletedBefore(next) && (heard === undefined || isDeleted(heard, next)))
+      seen.add(itemAt(next));
+  return linesAround([...seen]).flatMap((line) => {
+    if (line._item!.deleted) return [];
     const gone = gapsAround(line, (item) => seen.has(item));
-    const wasDeleted = (id: ID) => gone.has(getItem(doc.store, id)) && wasDeletedBefore(id);
+    const wasDeleted = (id: ID) => gone.has(itemAt(id)) && wasDeletedBefore(id);
     let neighbours: CopiedLines | undefined;
-    const race: Race = {
-      wasShown: (id) => isThere(id) || wasDeleted(id),
+    return findMovedFormats(line, {
+      wasShown: (id) => isIn(doc, id) || wasDeleted(id) || (gone.has(itemAt(id)) && isMarker(itemAt(id))),
       wasDeleted,
-      wasKept,
+      wasKept: () => false,
       wasUnseen: isNew,
       copies: () => (neighbours ??= new CopiedLines([lineBeside(line, 'left'), lineBeside(line, 'right')].flat())),
-    };
-    return [line, race] as const;
+    });
   });
-  return [...linesAround(deleted).map((line) => [line, lateSplit] as const), ...lateFormats]
-    .filter(([line]) => !line._item!.deleted)
-    .flatMap(([line, race]) => findMovedFormats(line, race));
+}
+
+function isNewSince(known: Clocks, { client, clock }: ID): boolean {
+  return clock >= (known.get(client) ?? 0);
+}
+
+function isIn({ store }: Doc, id: ID): boolean {
+  return !getItem(store, id).deleted;
 }
 
 /** The deleted letters of all lines, as far as the document still has them. */
@@ -197,13 +214,12 @@ function lettersOrBlanksOf(item: Item): readonly IdentifiedLetter[] {
   return Array.from({ length }, (_, at) => ({ ...createID(client, clock + item.length - length + at), text: '' }));
 }
 
-/** The deleted letters that no shown letter keeps apart from a wanted one. */
+/** The deleted pieces that no shown letter keeps apart from a wanted one. */
 function gapsAround(line: XmlText, isWanted: (item: Item) => boolean): ReadonlySet<Item> {
   const gaps: Item[][] = [[]];
   for (const item of yjsItemsOf(line)) {
-    if (item.content instanceof ContentFormat) continue;
     if (item.deleted) gaps.at(-1)!.push(item);
-    else gaps.push([]);
+    else if (!(item.content instanceof ContentFormat)) gaps.push([]);
   }
   return new Set(gaps.filter((gap) => gap.some(isWanted)).flat());
 }
