@@ -63,7 +63,12 @@ describe.each(strategies)('in a %s database', (strategy) => {
   );
 
   describe.each([{ rules: fields }, { rules: latest }])('with the rule $rules._deleted for deletions,', ({ rules }) => {
-    it.each(['has missed', 'has got'])('a save after a deletion keeps the votes that its device %s', async (got) => {
+    it.each([
+      ['a save', 'has missed'],
+      ['a save', 'has got'],
+      ['an undo', 'has missed'],
+      ['an undo', 'has got'],
+    ])('%s after a deletion keeps the votes that its device %s', async (call, got) => {
       const { name, remote, shows } = await world.board({ strategy, fields: rules }, { votes: 3, labels: [] });
       const ann = await world.person(name);
       let line = noNetwork;
@@ -78,12 +83,13 @@ describe.each(strategies)('in a %s database', (strategy) => {
           line = pullsOnly;
           await expect.poll(() => cards.get('a'), soon).toBeUndefined();
           world.letTimePass();
-          await cards.save(seen, { title: 'oat' });
-          await cards.save(seen, { title: 'oat milk', votes: 4 });
+          for (const save of call === 'an undo' ? [{}] : [{ title: 'oat' }, { title: 'oat milk', votes: 4 }])
+            await cards.save(seen, save);
         },
       );
       await syncAll(ann);
-      await expectEverywhere(shows, [ann], { title: 'oat milk', votes: 5, labels: ['red'] });
+      const saved = call === 'an undo' ? { votes: 4 } : { title: 'oat milk', votes: 5 };
+      await expectEverywhere(shows, [ann], { ...saved, labels: ['red'] });
     });
   });
 
@@ -125,6 +131,33 @@ describe.each(strategies)('in a %s database', (strategy) => {
     await shows({});
     await syncAll(ben);
     await expectEverywhere(shows, [ann, ben], { votes: 2 });
+  });
+
+  it.each(['deletion', 'vote'])('so it does after an undo, if the %s arrives first', async (first) => {
+    const { name, remote, shows } = await world.board({ strategy, fields: latest }, { votes: 0 });
+    const source = "function (card) { if (card.votes > 1) throw { forbidden: 'no' }; }";
+    await remote.put({ _id: '_design/rules', validate_doc_update: source } as never);
+    const [ann, ben] = [await world.person(name), await world.person(name)];
+    await ben.edit(vote);
+    world.letTimePass();
+    let line = noNetwork;
+    await ann.tab(
+      (...request) => line(...request),
+      async (cards) => {
+        const seen = (await cards.get('a'))!;
+        await cards.remove(seen);
+        if (first === 'vote') await syncAll(ben);
+        line = (_, send) => send();
+        await cards.synced();
+        await syncAll(ben);
+        await shows({});
+        await cards.synced();
+        world.letTimePass();
+        await cards.save(seen, {});
+      },
+    );
+    await syncAll(ann);
+    await expectEverywhere(shows, [ann, ben], { votes: 1 });
   });
 });
 

@@ -104,3 +104,44 @@ it("remembers a dialog's saves while many other reads save", async () => {
   for (let theirs = 1; theirs < 20; theirs++) await cards.save((await cards.get('a'))!, { theirs });
   expect(await cards.save(seen, { done: false, votes: 2 })).toMatchObject({ done: false, votes: 2 });
 });
+
+// The last save may store what was there at first. It is a write all the same, which nobody else has seen.
+it.for(ways)('shows the last save beside a value that others have written meanwhile, under %j', async (settings) => {
+  const { arrival, cards, offline, read, remote, world } = await openCards(settings);
+  for (let seed = 0; seed < sizeOfRun(30, 300); seed++) {
+    const [random, id] = [new SeededRandom(seed), `card${seed}`];
+    const seen = await read(id);
+    const draft = random.chance(0.5) ? cards.draft(id) : undefined;
+    await draft?.ready;
+    const story: unknown[] = [draft ? 'draft' : 'save'];
+    let [title, isUnseen] = [first.title, false];
+    async function saveSome() {
+      for (let count = random.between(1, 3); count > 0; count--) {
+        const fields: Fields = random.pick([{ title: 'A' }, { title: 'B' }, { meta: random.pick(values.meta) }]);
+        isUnseen ||= (fields.title ?? title) !== title;
+        title = fields.title ?? title;
+        story.push(fields);
+        draft?.change(fields);
+        await (draft ? draft.flush() : cards.save(seed % 3 === 0 ? structuredClone(seen) : seen, fields));
+      }
+    }
+    const editAtNode = () => {
+      story.push('node');
+      return remote.update(id, (now) => ({ ...now!, title: 'theirs' }));
+    };
+    if (draft) await offline(() => editAtNode().then(saveSome));
+    else {
+      await saveSome();
+      await cards.sent();
+      await arrival(id, (await editAtNode())!._rev);
+      isUnseen = false;
+      await saveSome();
+    }
+    await draft?.close();
+    await cards.synced();
+    const titles = new Set((await world.sidesOf<Card>(id)).map((side) => side.title));
+    expect([...titles], `seed ${seed}: ${JSON.stringify(story)}`).toEqual(
+      expect.arrayContaining(isUnseen ? [title, 'theirs'] : ['theirs']),
+    );
+  }
+});

@@ -22,6 +22,10 @@ export function listChangedFields(before: unknown, after: unknown, path = ''): C
   );
 }
 
+export function listChangedPaths(before: string, after: string): string[] {
+  return listChangedFields(JSON.parse(before), JSON.parse(after)).map(([path]) => path);
+}
+
 export function pathInside(path: string, name: string): string {
   return (path && `${path},`) + JSON.stringify(name);
 }

@@ -32,13 +32,25 @@ it.each([
   expect(sides.map(({ body }) => JSON.parse(body).text)).toEqual([both]);
 });
 
-it('a draft that is typed back before any node has its saves leaves no revision', () => {
-  const context = { digest, rule: undefined, ms: 0, user: 'ann', writer: 'ann' };
-  const [rev, seen, wanted] = ['1-a' as RevisionId, '{"n":0}', '{"n":1}'];
+it.each([
+  { rule: 'counter', values: [0, 1, 0], revisions: 0 },
+  { rule: 'conflict', values: [0, 1, 2], revisions: 1 },
+  { rule: 'conflict', values: [0, 1, 0], revisions: 2 },
+  { rule: 'set', values: [['a'], [], ['a', 'b']], revisions: 2 },
+] as const)('a draft leaves $revisions unsent revisions for $values under $rule', ({ revisions, rule, values }) => {
+  const context = { digest, rule: 'merge', rules: { n: rule }, ms: 0, user: 'ann', writer: 'ann' } as const;
+  const [first, second, last] = values.map((n) => JSON.stringify({ n })) as [string, string, string];
+  const rev = '1-a' as RevisionId;
   const attachments = [{ name: 'photo', blob: 'x', contentType: 'image/png', length: 1, digest: 'md5-x', revpos: 1 }];
-  const before: DeviceDocumentEntry = { id: 'a', history: rev, sides: 1, versions: [{ rev, body: seen, attachments }] };
-  const typed = applyDraftSaveToDeviceEntry(before, { id: 'a', rev, seen, wanted, step: ['draft', 1] }, context);
-  const back = { id: 'a', rev: typed.rev, seen: wanted, wanted: seen, step: ['draft', 2] as const };
-  const stored = JSON.parse(JSON.stringify(typed.entry));
-  expect(applyDraftSaveToDeviceEntry(stored, back, context).entry).toMatchObject({ ...before, unsent: undefined });
+  const before: DeviceDocumentEntry = {
+    id: 'a',
+    history: rev,
+    sides: 1,
+    versions: [{ rev, body: first, attachments }],
+  };
+  const saving = { id: 'a', rev, seen: first, wanted: second, step: ['draft', 1] as const };
+  const typed = applyDraftSaveToDeviceEntry(before, saving, context);
+  const next = { id: 'a', rev: typed.rev, seen: second, wanted: last, step: ['draft', 2] as const };
+  const { entry } = applyDraftSaveToDeviceEntry(JSON.parse(JSON.stringify(typed.entry)), next, context);
+  expect([entry.unsent?.length ?? 0, entry.versions[0]]).toMatchObject([revisions, { body: last, attachments }]);
 });

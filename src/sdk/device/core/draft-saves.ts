@@ -6,7 +6,7 @@
  *                                                present {title: C, n: 1}  →  {title: B, n: 1} follows the seen one: a conflict
  *
  * A draft saves several times a second. Each save replaces the one before it until that is offered to a node, so an hour of
- * typing without a network makes one revision.
+ * typing without a network makes one revision. A save that takes a change back follows it instead, or its write would leave no trace.
  *
  * Counters and sets take the difference between the seen and the wanted value. Under `latest`, a save counts as later than the present value.
  *
@@ -17,7 +17,6 @@
 import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
 import { buildRevisionGraph, revisionGraphNodeOf } from '../../../core/document/graph/revision-graph.ts';
 import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
-import { documentRuleScope } from '../../../core/document/merge/field-rules.ts';
 import { isDefaultRevision } from '../../../core/document/merge/yielding-roots.ts';
 import { parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
@@ -36,7 +35,13 @@ import {
 } from './document-entry.ts';
 import { applyDeviceEdit, canonicalDocumentBodyOf, type DeviceEdit, parentRevisionsForEdit } from './edits.ts';
 import { applyOwnEdit, changesNothing } from './own-edits.ts';
-import { seenWithOverwrittenValues, seenWithOwnValues, withValuesOf } from './own-values.ts';
+import {
+  listPlainWrites,
+  seenWithOverwrittenValues,
+  seenWithOwnValues,
+  takesWriteBack,
+  withValuesOf,
+} from './own-values.ts';
 import { reinstateRefusedEdit } from './pulled-documents.ts';
 import { applyRevival } from './revivals.ts';
 import { mergedInto, unrounded } from './save-merge.ts';
@@ -168,8 +173,8 @@ type SaveOutcome =
   /** The document is deleted, and the save brings it back. */
   | { readonly kind: 'follows_deletion'; readonly parents: readonly RevisionId[] }
   /**
-   * The changes clash with the present version, or the document has left the replica, or somebody else has deleted it with its
-   * counts. They fit into a version that the tab remembers: the person's last save, or the version on the screen.
+   * The changes clash with the present version, or the document has left the replica. They fit into a version that the tab
+   * remembers: the person's last save, or the version on the screen.
    */
   | { readonly kind: 'follows_remembered'; readonly edit: DeviceEdit; readonly remembered: SyncedRevision }
   /** The changes fit nowhere, and make a conflict with the present version. A new document begins in this way, too. */
@@ -189,7 +194,11 @@ function applyToDocument(entry: DeviceDocumentEntry, saving: DraftSave, context:
     case 'follows_remembered':
       return applyOwnEdit({ ...entry, versions: [...entry.versions, outcome.remembered] }, outcome.edit, context);
     case 'follows_seen':
-      return applyOwnEdit(entry, editOfSeen(entry, outcome.present, saving, context), context);
+      return applyOwnEdit(
+        withShownVersion(entry, saving),
+        editOfSeen(entry, outcome.present, saving, context),
+        context,
+      );
   }
 }
 
@@ -206,7 +215,7 @@ function outcomeOfSave(entry: DeviceDocumentEntry, saving: DraftSave, context: D
   }
   if (rev && !asksForWrite(entry, saving)) return { kind: 'unchanged', rev };
   const deletion = deletionOf(entry);
-  if (deletion) return saveBesideDeletion(entry, saving, context) ?? { kind: 'follows_deletion', parents: deletion };
+  if (deletion) return { kind: 'follows_deletion', parents: deletion };
   const remembered = last ?? shownIfGone(entry, saving);
   const branch = remembered && editOf(entry, remembered, saving, context);
   return branch ? { kind: 'follows_remembered', edit: branch, remembered } : { kind: 'follows_seen', present };
@@ -216,28 +225,7 @@ function outcomeOfSave(entry: DeviceDocumentEntry, saving: DraftSave, context: D
 function asksForWrite(entry: DeviceDocumentEntry, { isClash, named, seen, wanted }: DraftSave): boolean {
   if (seen !== wanted || isClash) return true;
   if (!deletionOf(entry) || !named) return false;
-  return named.length === 0 || isOwnDeletion(entry);
-}
-
-function isOwnDeletion(entry: DeviceDocumentEntry): boolean {
-  return findRevisionInDeviceEntry(entry, deletionOf(entry)?.[0])?.isOwn === true;
-}
-
-/**
- * The device may have missed the last votes before somebody else's deletion. A node gives them to an edit that stands beside the
- * tombstone, as an offline one does, but not to one that follows it (deleted-counts.ts).
- */
-function saveBesideDeletion(
-  entry: DeviceDocumentEntry,
-  saving: DraftSave,
-  context: DeviceWriteContext,
-): SaveOutcome | undefined {
-  if (!saving.rev || !documentRuleScope(context.rules).hasTallies || isOwnDeletion(entry)) return undefined;
-  const remembered = versionBeforeDeletion(entry, saving, context) ?? versionRead(entry, saving);
-  const content = remembered && writtenOver(entry, remembered, saving, context);
-  // An edit without changes would not keep the document.
-  if (!content || content.body === remembered.body) return undefined;
-  return { kind: 'follows_remembered', edit: { ...content, parents: [remembered.rev] }, remembered };
+  return named.length === 0 || findRevisionInDeviceEntry(entry, deletionOf(entry)?.[0])?.isOwn === true;
 }
 
 function versionRead(entry: DeviceDocumentEntry, saving: DraftSave): SyncedRevision | undefined {
@@ -274,11 +262,12 @@ function revive(
 ): Saved {
   const { rev, shown, step, wanted } = saving;
   const last = versionBeforeDeletion(entry, saving, context);
-  const attachments = rev && entry.beforeDeletion?.attachments;
-  const content = last && writtenOver(entry, last, saving, context);
-  const edit = { ...(content ?? { body: unrounded(wanted, shown?.body), attachments, draft: step?.[0] }), parents };
-  const deleted = content ? last : versionRead(entry, saving);
-  return deleted ? applyRevival(entry, edit, deleted, context) : applyOwnEdit(entry, edit, context);
+  const edit = { parents, attachments: last ? last.attachments : rev && entry.beforeDeletion?.attachments };
+  for (const deleted of [last, versionRead(entry, saving)]) {
+    const body = deleted && writtenOver(entry, deleted, saving, context);
+    if (body) return applyRevival(entry, { ...edit, body }, deleted, context);
+  }
+  return applyOwnEdit(entry, { ...edit, body: unrounded(wanted, shown?.body), draft: step?.[0] }, context);
 }
 
 function writtenOver(
@@ -286,11 +275,13 @@ function writtenOver(
   version: SyncedRevision,
   saving: DraftSave,
   context: DeviceWriteContext,
-): Omit<DeviceEdit, 'parents'> | undefined {
+): string | undefined {
   const stored = upgraded(id, version, context).body;
-  const seen = seenWithOverwrittenValues(stored, saving, context);
-  const body = mergedInto(stored, { seen, wanted: saving.wanted }, context);
-  return body === undefined ? undefined : { body, attachments: version.attachments, draft: saving.step?.[0] };
+  return mergedInto(
+    stored,
+    { seen: seenWithOverwrittenValues(stored, saving, context), wanted: saving.wanted },
+    context,
+  );
 }
 
 function versionBeforeDeletion(
@@ -304,6 +295,12 @@ function versionBeforeDeletion(
   const live = findDescendantLeaf(before, lastSaveIn(entry, saving)?.rev ?? rev);
   // The document may have been purged and written anew since, or have come back while this tab was frozen.
   return live && entry.history.includes(live.rev) && generationOf(live.rev) >= generationOf(rev) ? live : undefined;
+}
+
+/** Without the parent a device makes no field versions, and those of a node would miss a write that takes an earlier save back. */
+function withShownVersion(entry: DeviceDocumentEntry, { earlier, rev, shown }: DraftSave): DeviceDocumentEntry {
+  const isMissing = rev && entry.history.includes(rev) && !findRevisionInDeviceEntry(entry, rev);
+  return earlier && isMissing && shown?.rev === rev ? { ...entry, versions: [...entry.versions, shown] } : entry;
 }
 
 function editOfSeen(
@@ -321,7 +318,9 @@ function editOfSeen(
   // The sync has taken the default back, because its id was used. As its edit, the save would let the other defaults win.
   if (present && rev && isDefaultRevision(rev) && !entry.history.includes(rev))
     return { parents: [], yields: 'edited_default', body, attachments: source?.attachments };
-  return { parents: rev ? [rev] : [], body, attachments: source?.attachments, draft: step?.[0] };
+  // A save that takes an earlier one back does not differ from `rev` in that field.
+  const knownWrites = earlier ? listPlainWrites(seen, wanted, context).map((path) => ({ path })) : [];
+  return { parents: rev ? [rev] : [], body, attachments: source?.attachments, draft: step?.[0], knownWrites };
 }
 
 function replace(
@@ -333,7 +332,8 @@ function replace(
   const graph = parseRevisionHistory(entry.history);
   const { parents } = revisionGraphNodeOf(graph, side.rev);
   const parent = findRevisionInDeviceEntry(entry, parents[0]);
-  if (parents.length > 0 && parent === undefined) return applyOwnEdit(entry, next, context);
+  const isReplaceable = parent ? !takesWriteBack([parent, side, next], context) : parents.length === 0;
+  if (!isReplaceable) return applyOwnEdit(entry, next, context);
   const fields = parseStoredJson(next.body);
   // The state of a plain text starts again from the parent's, or it would keep a trace of each replaced save.
   const isPlain = typeof context.rule === 'object' && context.rule.isTextEdit(fields, side.body);

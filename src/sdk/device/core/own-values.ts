@@ -22,6 +22,7 @@ import {
   hashOfFieldValue,
   isObjectOrMissing,
   listChangedFields,
+  listChangedPaths,
   pathInside,
 } from './changed-fields.ts';
 import {
@@ -32,6 +33,8 @@ import {
 } from './document-entry.ts';
 import type { DraftSave } from './draft-saves.ts';
 import { talliesOfVersion } from './edits.ts';
+
+type HasBody = Pick<SyncedRevision, 'body'>;
 
 /** The other sides that differ from `parent` only in values which this device wrote, and which the edit writes anew. */
 export function findOverwrittenSides(
@@ -77,9 +80,8 @@ export function seenWithOwnValues(
 ): string {
   const writes = new Map(entry.ownWrites);
   const first = earlier?.first ?? seen;
-  const changesFrom = (body: string) => listChangedFields(JSON.parse(body), JSON.parse(wanted)).map(([path]) => path);
-  const repeated = changesFrom(first).filter((path) => named?.includes(fieldNamesOfPath(path)[0]!));
-  const set = new Set([...changesFrom(seen), ...repeated]);
+  const repeated = listChangedPaths(first, wanted).filter((path) => named?.includes(fieldNamesOfPath(path)[0]!));
+  const set = new Set([...listChangedPaths(seen, wanted), ...repeated]);
   const generation = rev ? generationOf(rev) : 0;
   const values = new Map(
     listChangedFields(JSON.parse(first), JSON.parse(present)).map(([path, ...two]) => [path, two]),
@@ -126,8 +128,25 @@ export function withFieldsOf(body: string, other: string, paths: ReadonlySet<str
 
 /** The body that the person saw, with the values of `other` wherever the save changes one. The save then cannot clash with `other`. */
 export function seenWithOverwrittenValues(other: string, { seen, wanted }: DraftSave, context: DeviceWriteContext) {
-  const changed = listChangedFields(JSON.parse(seen), JSON.parse(wanted)).map(([path]) => path);
+  const changed = listChangedPaths(seen, wanted);
   return withValuesOf(seen, other, context, (path) => changed.includes(path));
+}
+
+/** The fields that differ, apart from counters, sets and shared texts. */
+export function listPlainWrites(before: string, after: string, context: DeviceWriteContext): string[][] {
+  return listChangedPaths(before, after).flatMap((path) => (isShared(path, context) ? [] : [fieldNamesOfPath(path)]));
+}
+
+/** Whether the last of three bodies may have a write that only the second one shows. An item can return to a set that still differs. */
+export function takesWriteBack(
+  [first, second, last]: readonly [HasBody, HasBody, HasBody],
+  context: DeviceWriteContext,
+): boolean {
+  const changed = new Set(listChangedPaths(first.body, second.body));
+  const shown = new Set(listChangedPaths(first.body, last.body));
+  return listChangedPaths(second.body, last.body).some((path) =>
+    fieldRuleAtPath(path, context) === 'set' ? changed.has(path) : !shown.has(path) && !isShared(path, context),
+  );
 }
 
 function isShared(path: string, context: DeviceWriteContext): boolean {

@@ -16,7 +16,7 @@
 
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
-import { fieldNamesOfPath, listChangedFields } from './changed-fields.ts';
+import { fieldNamesOfPath, listChangedPaths } from './changed-fields.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceWriteContext,
@@ -35,7 +35,7 @@ export interface SaveCall extends DraftSave {
   readonly reader: object | undefined;
 }
 
-interface RememberedSave extends EarlierSave, Pick<SaveCall, 'wanted'> {
+interface RememberedSave extends EarlierSave, Pick<SaveCall, 'shown' | 'wanted'> {
   /** By path: the fields that were named by the last save that gave it another value than the one that was read. */
   readonly namedWith: ReadonlyMap<string, readonly string[]>;
   /** The paths that a refusal of `version` takes away. Undefined if it takes other edits away too. */
@@ -81,44 +81,43 @@ export function applySaveCall(
   const saves = (rev || entry.sides > 0 ? memory.find(saving)?.saves : undefined) ?? [];
   const [latest] = saves;
   const earlier = saves.find((each) => stillCounts(entry, each));
-  const known = latest?.first ?? bodyThatWasRead(entry, saving, context);
+  const shown = saving.shown ?? latest?.shown ?? findRevisionInDeviceEntry(entry, presentRevisionOf(entry, rev));
+  const known = latest?.first ?? (shown && shownBodyOf(entry, shown, context));
   const first = known ?? saving.seen;
   const given = withNamedFields(first, saving.wanted, named);
-  const changed = changedPaths(first, given);
+  const changed = listChangedPaths(first, given);
   const isKeptCounter = (path: string, save: RememberedSave | undefined) =>
     fieldRuleAtPath(path, context) === 'counter' &&
     !changed.includes(path) &&
     named.some((name) => !save?.namedWith.get(path)?.includes(name));
 
   const seen = earlier?.wanted ?? first;
-  const kept = changedPaths(first, seen).filter((path) => isKeptCounter(path, earlier));
+  const kept = listChangedPaths(first, seen).filter((path) => isKeptCounter(path, earlier));
   const wanted = withFieldsOf(withNamedFields(seen, given, named), seen, new Set(kept));
   // Without the revision, nobody can tell whether the program has changed `seen`, or somebody else the document.
   const isClash = !known && given === first && differsFromPresent(entry, given, saving, context);
   const writes = (path: string) => named.includes(fieldNamesOfPath(path)[0]!) && !isKeptCounter(path, latest);
   const before = latest?.unsentPaths?.every(writes) ? withoutRefusalOf(entry, latest) : entry;
-  const saved = applyDraftSaveToDeviceEntry(before, { ...saving, seen, wanted, earlier, isClash }, context);
+  const saved = applyDraftSaveToDeviceEntry(before, { ...saving, seen, shown, wanted, earlier, isClash }, context);
   const { version } = saved;
   if (!version) return { ...saved, remembered: undefined };
 
   const pathsBefore = unsentPathsOf(entry, earlier);
-  const unsentPaths = pathsBefore && [...new Set([...pathsBefore, ...changedPaths(seen, wanted)])];
+  const unsentPaths = pathsBefore && [...new Set([...pathsBefore, ...listChangedPaths(seen, wanted)])];
   const namedWith = new Map([...(earlier?.namedWith ?? []), ...changed.map((path) => [path, named] as const)]);
   // Of the earlier saves, one stays: the latest that a node has, and so cannot refuse any more.
   const taken = saves.find(
     ({ version }) => entry.history.includes(version.rev) && !entry.unsent?.includes(version.rev),
   );
-  return { ...saved, remembered: [{ first, wanted, version, namedWith, unsentPaths }, ...(taken ? [taken] : [])] };
+  return {
+    ...saved,
+    remembered: [{ first, shown, wanted, version, namedWith, unsentPaths }, ...(taken ? [taken] : [])],
+  };
 }
 
 /** A refused or discarded save has left the history. So has one that was made again under another id. */
 function stillCounts(entry: DeviceDocumentEntry, { version }: RememberedSave): boolean {
   return entry.history ? entry.history.includes(presentRevisionOf(entry, version.rev)) : !entry.refused?.length;
-}
-
-function bodyThatWasRead(entry: DeviceDocumentEntry, { rev, shown }: SaveCall, context: DeviceWriteContext) {
-  const read = shown ?? findRevisionInDeviceEntry(entry, presentRevisionOf(entry, rev));
-  return read && shownBodyOf(entry, read, context);
 }
 
 function differsFromPresent(
@@ -154,8 +153,4 @@ function withNamedFields(body: string, other: string, named: readonly string[]):
   const given: JsonObject = JSON.parse(other);
   const fields = named.map((name) => [name, Object.hasOwn(given, name) ? given[name] : undefined]);
   return canonicalDocumentBodyOf({ ...JSON.parse(body), ...Object.fromEntries(fields) });
-}
-
-function changedPaths(before: string, after: string): string[] {
-  return listChangedFields(JSON.parse(before), JSON.parse(after)).map(([path]) => path);
 }

@@ -1,11 +1,14 @@
 /**
- * Makes the revision for a save that brings a deleted document back, for draft-saves.ts. It follows the tombstone, from which it
- * differs in every field. But the person has not chosen those values, so they must not replace concurrent ones. So the revision gets
- * the field versions that the save would have as an edit of the deleted version, and one write of the document itself, which keeps
- * it alive beside other deletions.
+ * Makes the revision for a save that brings a deleted document back, for draft-saves.ts. It differs from the tombstone in every field.
+ * But the person has not chosen those values, so they must not replace concurrent ones. So the revision gets the field versions that
+ * the save would have as an edit of the deleted version, and one write of the document itself, which keeps it alive beside deletions.
+ *
+ * A tombstone may have votes that the deleted version lacks. A node takes them only from a leaf (deleted-counts.ts). So the revision
+ * then stands beside the tombstone, as an offline edit does. Otherwise it follows it.
  */
 
 import { findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
+import { documentRuleScope } from '../../../core/document/merge/field-rules.ts';
 import {
   decodeFieldVersions,
   encodeFieldVersions,
@@ -18,12 +21,16 @@ import {
   type DeviceDocumentVersion,
   type DeviceWriteContext,
   encodeLeafHistory,
+  findRevisionInDeviceEntry,
   versionInDeviceEntry,
 } from './document-entry.ts';
 import type { DeviceEdit, DeviceEditResult } from './edits.ts';
 import { applyOwnEdit } from './own-edits.ts';
 
-/** @param deleted the version whose content the edit brings back */
+/**
+ * @param edit follows the tombstone. It names no draft, whose next save would replace the revision by a plain edit
+ * @param deleted the version whose content the edit brings back
+ */
 export function applyRevival(
   entry: DeviceDocumentEntry,
   edit: DeviceEdit,
@@ -36,17 +43,24 @@ export function applyRevival(
   const history = node ? encodeLeafHistory(graph, node) : deleted.rev;
   const { ownWrites: earlier } = context.deleted?.get(entry.id) ?? {};
   const undeleted = { id: entry.id, history, sides: 1, versions: [deleted], ownWrites: earlier };
-  const asEdit = applyOwnEdit(undeleted, { ...edit, parents: [deleted.rev] }, { ...context, ownRevisions: undefined });
-  const made = applyOwnEdit(entry, edit, { ...context, runs: undefined });
+  const beside = { ...edit, parents: [deleted.rev] };
+  const asEdit = applyOwnEdit(undeleted, beside, { ...context, ownRevisions: undefined });
+  const made = mayHaveFurtherCounts(entry, edit.parents[0], context)
+    ? applyOwnEdit({ ...entry, versions: [...entry.versions, deleted] }, beside, { ...context, runs: undefined })
+    : applyOwnEdit(entry, edit, { ...context, runs: undefined });
   const version = versionInDeviceEntry(made.entry, made.rev);
   const fieldVersions = withWriteOfDocument(versionInDeviceEntry(asEdit.entry, asEdit.rev), version, context);
-  // A draft's next save must not replace the revision by a plain edit of the tombstone.
-  const revived = { ...version, marks: fieldVersions ?? version.marks, draft: undefined };
+  const revived = { ...version, marks: fieldVersions ?? version.marks };
   const versions = made.entry.versions.map((each) => (each === version ? revived : each));
   const ownWrites = asEdit.entry.ownWrites?.map(
     ([path, write]) => [path, write.rev === asEdit.rev ? { ...write, rev: made.rev } : write] as const,
   );
   return { ...made, entry: { ...made.entry, versions, ownWrites } };
+}
+
+function mayHaveFurtherCounts(entry: DeviceDocumentEntry, tombstone: string | undefined, context: DeviceWriteContext) {
+  const version = findRevisionInDeviceEntry(entry, tombstone);
+  return documentRuleScope(context.rules).hasTallies && (!version?.isOwn || version.isMerge);
 }
 
 function withWriteOfDocument(
