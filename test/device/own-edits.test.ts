@@ -704,25 +704,28 @@ describe('the undo of a deletion', () => {
     expect(new Set((await sides()).map(({ votes }) => votes))).toEqual(new Set([3]));
   });
 
-  it('fails visibly after a compaction and after a purge, and takes no content of another document', async () => {
-    const { ann, name, remote, sides } = await scene('keep', image);
-    const seen = await read(ann.cards);
-    const { rev } = await remote.remove(seen);
-    const putAs = (_id: string) => remote.put({ ...seen, _id, _rev: undefined });
-    await expect(putAs('b')).rejects.toMatchObject({ error: 'missing_stub' });
-    await lone.post(`/${name}/_compact`);
-    await soon(() => lone.fetch(`/${name}/a?rev=${seen._rev}`).then(({ status }) => status)).toBe(404);
-    await expect(putAs('a')).rejects.toMatchObject({ error: 'missing_stub' });
-    await ann.sync();
-    await ann.cards.save(seen, {});
-    await ann.sync();
-    expect([ann.cards.sync.refused, await sides()]).toMatchObject([[{ error: 'missing_stub' }], []]);
-    await lone.post(`/${name}/_purge`, { a: [rev] });
-    await expect(putAs('a')).rejects.toMatchObject({ error: 'missing_stub' });
-    const other = lone.phone(name).notes;
-    await other.synced();
-    await expect(other.save(seen, {})).rejects.toMatchObject({ error: 'not_found' });
-  });
+  it.for(['keep', 'fields'] as const)(
+    'fails visibly without its content, and takes none of another document, under %s',
+    async (way) => {
+      const { ann, name, remote, sides } = await scene(way, image);
+      const seen = await read(ann.cards);
+      const { rev } = await remote.remove(seen);
+      const putAs = (_id: string) => remote.put({ ...seen, _id, _rev: undefined });
+      await expect(putAs('b')).rejects.toMatchObject({ error: 'missing_stub' });
+      await lone.post(`/${name}/_compact`);
+      await soon(() => lone.fetch(`/${name}/a?rev=${seen._rev}`).then(({ status }) => status)).toBe(404);
+      await expect(putAs('a')).rejects.toMatchObject({ error: 'missing_stub' });
+      await ann.sync();
+      await ann.cards.save(seen, {});
+      await ann.sync();
+      expect([ann.cards.sync.refused, await sides()]).toMatchObject([[{ error: 'missing_stub' }], []]);
+      await lone.post(`/${name}/_purge`, { a: [rev] });
+      await expect(putAs('a')).rejects.toMatchObject({ error: 'missing_stub' });
+      const other = lone.phone(name).notes;
+      await other.synced();
+      await expect(other.save(seen, {})).rejects.toMatchObject({ error: 'not_found' });
+    },
+  );
 });
 
 it('an update that brings the same file again is written, because that repairs a lost content', async () => {
