@@ -235,4 +235,23 @@ describe.each([
       await allShow({});
     },
   );
+
+  it('brings back what a device of 0.5.0 has deleted, which can delete it again', async (context) => {
+    const open = await openDeviceOf('0.5.0', context);
+    if (release === '0.5.0') await switchToEarlierNode(context);
+    const { name, shows } = await world.board(settings, before);
+    const [old, ann] = [await world.person(name, { open }), await world.person(name)];
+    await ann.tab(undefined, async (cards) => {
+      const seen = (await cards.get('a'))!;
+      await old.tab(noNetwork, remove).then(old.sync);
+      await expect.poll(() => cards.get('a'), soon).toBeUndefined();
+      await cards.save(seen, {});
+    });
+    for (const card of [before, {}]) {
+      for (const person of [ann, old, ann]) expect(await person.sync()).toEqual([]);
+      await shows(card);
+      for (const person of [ann, old]) expect(await person.shown()).toEqual(card);
+      if (card === before) await old.tab(noNetwork, remove);
+    }
+  });
 });
