@@ -25,6 +25,7 @@ import { loadAttachmentContent } from '../sync/attachment-contents.ts';
 import { followDeviceChanges } from './changes.ts';
 import { followDeviceConflicts, resolvingWriteOf } from './conflicts.ts';
 import { checkBodyInView, type DeviceDatabaseView } from './database-views.ts';
+import { moveDeletionBehindDrafts } from './deletion-after-drafts.ts';
 import { deviceDeadlineMsDefault, waitForDocument } from './first-sync.ts';
 import {
   checkDeviceCallOptions,
@@ -53,15 +54,20 @@ export function createDeviceDocumentCalls<Body extends object>(
   /** A small file is stored sooner than a large one, and must not overtake it under the same name. */
   const fileQueue = new DocumentWriteQueue();
   const entryOf = async (id: string) => (await database.loaded()).pages.entry(id);
-  const check = ({ body, deleted }: IncomingDocumentWrite) => deleted || checkBodyInView(view, body);
+  /** A write that need not wait takes one turn, like a save, so that calls keep their order. */
+  function prepare(write: IncomingDocumentWrite): IncomingDocumentWrite | Promise<IncomingDocumentWrite> {
+    if (write.deleted) return moveDeletionBehindDrafts(database, write) ?? write;
+    const checking = checkBodyInView(view, write.body);
+    return checking ? checking.then(() => write) : write;
+  }
 
   async function write(
-    incoming: IncomingDocumentWrite,
+    given: IncomingDocumentWrite,
     options: WriteOptions = {},
     store = database.writer(),
   ): Promise<Written> {
     checkDeviceCallOptions(options);
-    await check(incoming);
+    const incoming = await prepare(given);
     const outcome = (await store((replica) => writeDeviceDocuments(replica, [incoming])))[0]!;
     if ('failure' in outcome) throw outcome.failure;
     return outcome;
@@ -126,9 +132,7 @@ export function createDeviceDocumentCalls<Body extends object>(
       const rows = await Promise.all(
         documents.map(async (document) => {
           try {
-            const incoming = parseDocumentWrite(document);
-            await check(incoming);
-            return incoming;
+            return await prepare(parseDocumentWrite(document));
           } catch (error) {
             return toFailedBulkWriteOutcome(document, error);
           }

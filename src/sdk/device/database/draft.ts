@@ -59,7 +59,7 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
     this.#id = id;
     this.#replica = database.link.replica;
     const { signal } = this.#open;
-    database.flushes.add(this.flush);
+    database.drafts.set(this, id);
     onAbort(
       signal,
       database.subscribe((ids) => ids.includes(id) && this.#follow()),
@@ -110,7 +110,7 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
   async close(): Promise<void> {
     await this.flush();
     this.#open.abort();
-    this.#database.flushes.delete(this.flush);
+    this.#database.drafts.delete(this);
   }
 
   /** On a device that is still full, the text of an earlier draft is only in the journal. This draft goes on with it. */

@@ -12,7 +12,7 @@ import type { DeviceSyncMetadata } from '../core/pages.ts';
 import { unsentEditsFingerprint } from '../core/push-outbox.ts';
 import { onWindowEvents } from '../ports/browser.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
-import type { DatabaseOptions, DeviceOptions, Refused, SyncStatus } from '../ports/device-types.ts';
+import type { DatabaseOptions, DeviceOptions, Draft, Refused, SyncStatus } from '../ports/device-types.ts';
 import { StorageFullError } from '../ports/storage.ts';
 import { DeviceReplica, type DeviceReplicaOptions } from '../storage/device-replica.ts';
 import { clearDeviceReplica, transferAnonymousEdits } from '../storage/signed-in-user.ts';
@@ -57,8 +57,10 @@ const stallMs = 5_000;
 
 /** Listeners get the ids that have changed, which are none when only the status has. */
 export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly string[]> {
-  /** These functions save the open drafts, and wait for the writes that are being stored. */
+  /** These functions wait for the writes that are being stored. */
   readonly flushes = new Set<() => Promise<unknown>>();
+  /** The open ones, with the ids of their documents. */
+  readonly drafts = new Map<Pick<Draft<unknown>, 'flush' | 'isSaved'>, string>();
   readonly views: DeviceDatabaseView[] = [];
   /** The version of each document that the program has got, for `save`. */
   readonly reads = new WeakMap<object, SyncedRevision>();
@@ -176,9 +178,9 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     this.close();
   }
 
-  /** Calls each of {@link flushes}. */
+  /** Saves the open drafts, and calls each of {@link flushes}. */
   flush(): Promise<unknown>[] {
-    return [...this.flushes].map((flush) => flush());
+    return [...[...this.drafts.keys()].map((draft) => draft.flush()), ...[...this.flushes].map((flush) => flush())];
   }
 
   /** @throws RequestError 400 `closed` */
