@@ -63,12 +63,7 @@ describe.each(strategies)('in a %s database', (strategy) => {
   );
 
   describe.each([{ rules: fields }, { rules: latest }])('with the rule $rules._deleted for deletions,', ({ rules }) => {
-    it.each([
-      ['a save', 'has missed'],
-      ['a save', 'has got'],
-      ['an undo', 'has missed'],
-      ['an undo', 'has got'],
-    ])('%s after a deletion keeps the votes that its device %s', async (call, got) => {
+    it.each(['has missed', 'has got'])('a save after a deletion keeps the votes that its device %s', async (got) => {
       const { name, remote, shows } = await world.board({ strategy, fields: rules }, { votes: 3, labels: [] });
       const ann = await world.person(name);
       let line = noNetwork;
@@ -83,13 +78,12 @@ describe.each(strategies)('in a %s database', (strategy) => {
           line = pullsOnly;
           await expect.poll(() => cards.get('a'), soon).toBeUndefined();
           world.letTimePass();
-          for (const save of call === 'an undo' ? [{}] : [{ title: 'oat' }, { title: 'oat milk', votes: 4 }])
-            await cards.save(seen, save);
+          await cards.save(seen, { title: 'oat' });
+          await cards.save(seen, { title: 'oat milk', votes: 4 });
         },
       );
       await syncAll(ann);
-      const saved = call === 'an undo' ? { votes: 4 } : { title: 'oat milk', votes: 5 };
-      await expectEverywhere(shows, [ann], { ...saved, labels: ['red'] });
+      await expectEverywhere(shows, [ann], { title: 'oat milk', votes: 5, labels: ['red'] });
     });
   });
 
@@ -133,7 +127,7 @@ describe.each(strategies)('in a %s database', (strategy) => {
     await expectEverywhere(shows, [ann, ben], { votes: 2 });
   });
 
-  it.each(['deletion', 'vote'])('so it does after an undo, if the %s arrives first', async (first) => {
+  it.each(['deletion', 'vote'])('so it does after a save of the deleter, if the %s arrives first', async (first) => {
     const { name, remote, shows } = await world.board({ strategy, fields: latest }, { votes: 0 });
     const source = "function (card) { if (card.votes > 1) throw { forbidden: 'no' }; }";
     await remote.put({ _id: '_design/rules', validate_doc_update: source } as never);
@@ -153,11 +147,11 @@ describe.each(strategies)('in a %s database', (strategy) => {
         await shows({});
         await cards.synced();
         world.letTimePass();
-        await cards.save(seen, {});
+        await cards.save(seen, { title: 'oat' });
       },
     );
     await syncAll(ann);
-    await expectEverywhere(shows, [ann, ben], { votes: 1 });
+    await expectEverywhere(shows, [ann, ben], { title: 'oat', votes: 1 });
   });
 });
 

@@ -64,12 +64,18 @@ describe.each(databases)('under %j', ({ isValidated, ...settings }) => {
   });
 
   it.each(['undo', 'deletion'])('an undo outlives an earlier deletion, if the %s arrives first', async (first) => {
-    const { name, shows } = await board();
+    const { name, remote, shows } = await board();
     const [ann, cleo] = [await world.person(name), await world.person(name)];
     await ann.tab(noNetwork, async (cards) => cards.remove((await cards.get('a'))!));
     world.letTimePass();
     await cleo.tab(noNetwork, deleteAndUndo);
     await syncAll(...(first === 'undo' ? [cleo, ann] : [ann, cleo]));
+    await shows({ col: 'todo', title: 'tea' });
+    // An edit without changes has no write of its own.
+    await cleo.tab(noNetwork, async (cards) => cards.put((await cards.get('a'))!));
+    await syncAll(cleo);
+    await remote.put((await remote.get('a'))!);
+    await syncAll(ann, cleo);
     await shows({ col: 'todo', title: 'tea' });
     await ann.tab(noNetwork, async (cards) => cards.remove((await cards.get('a'))!));
     await syncAll(ann, cleo);

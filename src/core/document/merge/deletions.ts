@@ -73,9 +73,10 @@ const isCrowded = ({ past }: FieldVersionVector) => past.length >= pastWritesMax
 export function withDeletionFacts(
   history: DocumentHistoryReader,
   revision: RevisionId,
-  vector: FieldVersions,
+  ofEdit: FieldVersions,
 ): FieldVersions {
   const { digest, graph, rules, timeOf } = history;
+  const vector = { ...ofEdit, heads: [], past: ofEdit.heads };
   if (!leavesNoSide(history, revision, vector)) return { ...vector, isDeletion: false };
   const others = graph.leaves.filter((leaf) => leaf.deleted && leaf.revision !== revision);
   const deleted = others.flatMap((leaf) => (looksLikeDerivedTombstone(leaf.revision) ? [] : leaf.parents));

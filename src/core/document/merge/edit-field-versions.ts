@@ -127,7 +127,9 @@ export function computeEditFieldVersions(
   const context = { ...author, writeId: writeIdOfRevision(revision, digest), replaced, upgraded, writes: 0 };
   const fields = subfieldVectorsAfterEdit(parents, value, '', context);
   const sources = parents.map(({ vector }) => vector);
-  const vector = buildObjectVersionVector(emptyVersionVector, sources, value, fields);
+  // The undo of a deletion writes the document itself. Without that write, another deletion would have seen all of it.
+  const heads = sources.flatMap((each) => (each.isDeletion === undefined ? each.heads : []));
+  const vector = buildObjectVersionVector({ heads: [...new Set(heads)], past: [] }, sources, value, fields);
   const writes = knownWrites.map(({ ancestor = revision, path }) => ({
     path,
     writeId: writeIdOfRevision(ancestor, digest),

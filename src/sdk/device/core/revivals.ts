@@ -3,8 +3,9 @@
  * But the person has not chosen those values, so they must not replace concurrent ones. So the revision gets the field versions that
  * the save would have as an edit of the deleted version, and one write of the document itself, which keeps it alive beside deletions.
  *
- * A tombstone may have votes that the deleted version lacks. A node takes them only from a leaf (deleted-counts.ts). So the revision
- * then stands beside the tombstone, as an offline edit does. Otherwise it follows it.
+ * A tombstone may have votes that the deleted version lacks, and a node takes them only from a leaf (deleted-counts.ts). So a save with
+ * changes then stands beside the tombstone, as an offline edit does. A mere undo always follows it: a validation function would take
+ * it for an edit without changes, which keeps no document.
  */
 
 import { findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
@@ -26,6 +27,7 @@ import {
 } from './document-entry.ts';
 import type { DeviceEdit, DeviceEditResult } from './edits.ts';
 import { applyOwnEdit } from './own-edits.ts';
+import { upgraded } from './upgraded-parents.ts';
 
 /**
  * @param edit follows the tombstone. It names no draft, whose next save would replace the revision by a plain edit
@@ -45,9 +47,11 @@ export function applyRevival(
   const undeleted = { id: entry.id, history, sides: 1, versions: [deleted], ownWrites: earlier };
   const beside = { ...edit, parents: [deleted.rev] };
   const asEdit = applyOwnEdit(undeleted, beside, { ...context, ownRevisions: undefined });
-  const made = mayHaveFurtherCounts(entry, edit.parents[0], context)
-    ? applyOwnEdit({ ...entry, versions: [...entry.versions, deleted] }, beside, { ...context, runs: undefined })
-    : applyOwnEdit(entry, edit, { ...context, runs: undefined });
+  const hasChanges = edit.body !== upgraded(entry.id, deleted, context).body;
+  const made =
+    hasChanges && mayHaveFurtherCounts(entry, edit.parents[0], context)
+      ? applyOwnEdit({ ...entry, versions: [...entry.versions, deleted] }, beside, { ...context, runs: undefined })
+      : applyOwnEdit(entry, edit, { ...context, runs: undefined });
   const version = versionInDeviceEntry(made.entry, made.rev);
   const fieldVersions = withWriteOfDocument(versionInDeviceEntry(asEdit.entry, asEdit.rev), version, context);
   const revived = { ...version, marks: fieldVersions ?? version.marks };
