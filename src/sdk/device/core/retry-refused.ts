@@ -3,20 +3,33 @@
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import {
   findRevisionGraphNode,
+  isLeafRevision,
   type RevisionGraph,
   unionRevisionGraphs,
 } from '../../../core/document/graph/revision-graph.ts';
+import { isJsonObject, ownFieldIfJsonObject } from '../../../core/document/json/json-values.ts';
+import {
+  decodeFieldVersions,
+  emptyVersionVector,
+  type FieldVersionVector,
+  isUpgradeWrite,
+  splitFieldWriteId,
+  writeIdOfRevision,
+} from '../../../core/document/merge/field-versions.ts';
 import { yieldingKindOf } from '../../../core/document/merge/yielding-roots.ts';
 import { formatRevisionHistory, parseRevisionHistory } from '../../../core/sync/synced-document.ts';
+import { writableFieldsOf } from './changed-fields.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceWriteContext,
+  encodeLeafHistory,
   type RefusedDocumentVersion,
   refusedVersionsOf,
 } from './document-entry.ts';
 import { applyDeviceEdit, type DeviceEditResult, parentRevisionsForEdit } from './edits.ts';
 import { setFormerTalliesApart } from './former-tallies.ts';
+import { isSharedField } from './own-values.ts';
 import { mergeDeviceDocumentEntries, reinstateRefusedEdit } from './pulled-documents.ts';
 import { dismissRefusedEdit } from './push-offers.ts';
 
@@ -40,7 +53,18 @@ export function retryRefusedEdit(
   // A revision that yields goes on doing so, or its retry would replace the values that it has found.
   if (yields && entry.sides > 0)
     return resolveDeviceConflict(applyDeviceEdit(rest, { ...refused, parents: [], yields }, context).entry, context);
-  return resolveDeviceConflict(redoRefusedEdit(rest, refused, context).entry, context);
+  const redone = refused.endsAll ? redoDeletion(rest, refused, context) : redoRefusedEdit(rest, refused, context).entry;
+  return resolveDeviceConflict(redone, context);
+}
+
+/** Beside the edits that have arrived since, the tombstone would only end one side, and no rule could let it win by its time. */
+function redoDeletion(entry: DeviceDocumentEntry, refused: RefusedDocumentVersion, context: DeviceWriteContext) {
+  const graph = parseRevisionHistory(entry.history);
+  const base = refused.base && findRevisionGraphNode(graph, refused.base);
+  if (!base || isLeafRevision(graph, base.revision)) return redoRefusedEdit(entry, refused, context).entry;
+  const alone = { id: entry.id, history: encodeLeafHistory(graph, base), sides: 0, versions: entry.versions };
+  const deleted = redoRefusedEdit(alone, refused, context).entry;
+  return { ...mergeDeviceDocumentEntries(entry, deleted), cut: entry.cut, isParty: true };
 }
 
 function redoRefusedEdit(
@@ -53,9 +77,22 @@ function redoRefusedEdit(
   const edit = deletedEdit && redoRefusedEdit(entry, deletedEdit, context);
   if (edit) return applyDeviceEdit(edit.entry, { ...refused, parents: [edit.rev] }, context);
   const parents = parentsOfRetry(entry, base);
-  return path && parents[0] === base
-    ? applyDeviceEdit(reinstateRefusedEdit(entry, refused), { ...refused, parents: [rev] }, context)
-    : applyDeviceEdit(entry, { ...refused, parents }, context);
+  if (!path || parents[0] !== base) return applyDeviceEdit(entry, { ...refused, parents }, context);
+  const own = new Set(path.map((each) => writeIdOfRevision(each, context.digest)));
+  const vector = decodeFieldVersions(refused.marks ?? '') ?? emptyVersionVector;
+  const written = listFieldsWrittenBy(own, writableFieldsOf(refused), vector);
+  // The retry equals its parent, but `latest` has to take its values for written now.
+  const knownWrites = written.filter((names) => !isSharedField(names, context)).map((names) => ({ path: names }));
+  return applyDeviceEdit(reinstateRefusedEdit(entry, refused), { ...refused, parents: [rev], knownWrites }, context);
+}
+
+function listFieldsWrittenBy(revisions: ReadonlySet<string>, value: unknown, vector: FieldVersionVector): string[][] {
+  return Object.entries(vector.members ?? {}).flatMap(([name, inner]) => {
+    const field = ownFieldIfJsonObject(value, name);
+    if (isJsonObject(field)) return listFieldsWrittenBy(revisions, field, inner).map((path) => [name, ...path]);
+    const isWritten = inner.heads.some((head) => !isUpgradeWrite(head) && revisions.has(splitFieldWriteId(head)[0]));
+    return isWritten ? [[name]] : [];
+  });
 }
 
 /** Goes on without the attachments for which the edit waits. A lost revision cannot keep its id then, so it becomes an edit. */
