@@ -8,6 +8,8 @@
  *    replaces it, or the program discards it.
  * 3. The versions from which unsent revisions come are kept: they are the base of a merge, and readers see them after a refusal.
  * 4. The last edit before an unsent deletion keeps its version. No node gets that edit, so a refusal of the deletion has to list it.
+ * 5. Where an unsent merge follows an unsent edit, or the reverse, both keep their versions. Only these tell the person's edits from
+ *    merges, which are dropped when a node refuses them.
  */
 
 import type { AttachmentStub } from '../../../core/document/document.ts';
@@ -106,6 +108,8 @@ export interface DeviceDocumentEntry extends SyncedDocument {
   readonly isParty?: boolean | undefined;
   /** The sides whose merge a node has refused; see refused-merges.ts. */
   readonly keptApart?: string | undefined;
+  /** The latest edits that were made again without such a merge, each with the revision that has its changes now. */
+  readonly redone?: readonly (readonly [former: RevisionId, present: RevisionId])[] | undefined;
   /** The device has to ask a node for the full history. */
   readonly isStale?: boolean | undefined;
   /** A node's answer by id since its last purge: whether it lacks the document, which otherwise is deleted or outside the selector. */
@@ -189,6 +193,11 @@ export function presentRevisionOf<Named extends string | undefined>(
   named: Named,
 ): Named | RevisionId {
   return (named && versions.find(({ formerRev }) => formerRev === (named as string))?.rev) ?? named;
+}
+
+/** The revision that has the changes of an own edit. Unlike the result of {@link presentRevisionOf}, it may have another content. */
+export function revisionWithChangesOf(entry: DeviceDocumentEntry, edit: RevisionId): RevisionId {
+  return entry.redone?.find(([former]) => former === edit)?.[1] ?? presentRevisionOf(entry, edit);
 }
 
 export function deviceEntryLiveLeaves({ sides, versions }: DeviceDocumentEntry): readonly DeviceDocumentVersion[] {
@@ -301,12 +310,17 @@ export function replaceDeviceEntryGraph(entry: DeviceDocumentEntry, grown: Revis
     'a shorter history keeps each unsent leaf (invariant 2)',
   );
   const recent = graph.nodes.filter(({ revision }) => sides.length > 0 && known.has(revision));
+  const besideMerges = unsent.flatMap(({ parents: [parent], revision }) => {
+    const [child, before] = [known.get(revision), parent && own.has(parent) ? known.get(parent) : undefined];
+    return child && before && !child.isMerge !== !before.isMerge ? [child.rev, before.rev] : [];
+  });
   const kept = new Set([
     // The live leaves come first. The version of a tombstone tells that the deletion was made here.
     ...graph.leaves.map(({ revision }) => revision),
     ...conflictAncestorOf(graph),
     ...unsent.flatMap(({ parents }) => parents.filter((parent) => !own.has(parent))),
     ...graph.leaves.flatMap((leaf) => editDeletedBy(entry, leaf)?.rev ?? []),
+    ...besideMerges,
     ...[...unsentRevisionsToPush(graph, entry), ...recent.slice(0, recentVersions)].map(({ revision }) => revision),
   ]);
   const [former] = entry.sides > 0 && sides.length === 0 && graph.leaves.length > 0 ? entry.versions : [];

@@ -32,6 +32,7 @@ import {
   type RefusedDocumentVersion,
   recordsFieldVersions,
   replaceDeviceEntryGraph,
+  revisionWithChangesOf,
 } from './document-entry.ts';
 import { applyDeviceEdit, canonicalDocumentBodyOf, type DeviceEdit, parentRevisionsForEdit } from './edits.ts';
 import { applyOwnEdit, changesNothing } from './own-edits.ts';
@@ -298,9 +299,9 @@ function versionBeforeDeletion(
 }
 
 /** Without the parent a device makes no field versions, and those of a node would miss a write that takes an earlier save back. */
-function withShownVersion(entry: DeviceDocumentEntry, { earlier, rev, shown }: DraftSave): DeviceDocumentEntry {
+function withShownVersion(entry: DeviceDocumentEntry, { rev, shown }: DraftSave): DeviceDocumentEntry {
   const isMissing = rev && entry.history.includes(rev) && !findRevisionInDeviceEntry(entry, rev);
-  return earlier && isMissing && shown?.rev === rev ? { ...entry, versions: [...entry.versions, shown] } : entry;
+  return isMissing && shown?.rev === rev ? { ...entry, versions: [...entry.versions, shown] } : entry;
 }
 
 function editOfSeen(
@@ -312,7 +313,9 @@ function editOfSeen(
   const { earlier, rev, seen, step, wanted } = saving;
   const source = findRevisionInDeviceEntry(entry, rev) ?? present;
   // A merge adds up the changes of counters, sets and texts. So the branch leaves out those that the earlier saves have.
-  const first = lastSaveIn(entry, saving) && recordsFieldVersions(context) && earlier?.first;
+  const stillCounts =
+    earlier && (!entry.history || entry.history.includes(revisionWithChangesOf(entry, earlier.version.rev)));
+  const first = stillCounts && recordsFieldVersions(context) && earlier.first;
   const rest = first && mergedInto(first, { seen: withValuesOf(seen, first, context), wanted }, context);
   const body = unrounded(rest || wanted, source?.body);
   // The sync has taken the default back, because its id was used. As its edit, the save would let the other defaults win.

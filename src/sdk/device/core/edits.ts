@@ -151,7 +151,9 @@ export function addUnsentMerge(
   const parents = merge.parents.map((parent) => versionInDeviceEntry(entry, parent));
   const { ms, node, user } = parents[0]!;
   const more = { marks, ms, node, user, isOwn: parents.some(({ isOwn }) => isOwn) };
-  return addUnsentRevision(entry, merge.revision, { ...merge, body: decodeUtf8(body) }, context, more);
+  // The side of a conflict takes writes of the others. If a draft replaced the save that has made them, they would count twice.
+  const versions = entry.versions.map((each) => (each.draft ? { ...each, draft: undefined } : each));
+  return addUnsentRevision({ ...entry, versions }, merge.revision, { ...merge, body: decodeUtf8(body) }, context, more);
 }
 
 /** Ends a side that adds nothing to a better one. */

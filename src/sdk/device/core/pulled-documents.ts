@@ -132,7 +132,15 @@ function joinedVersions(
  */
 export function reinstateRefusedEdit(
   entry: DeviceDocumentEntry,
-  { attachments, base, body, formerAttachments = attachments, marks, path, rev }: RefusedDocumentVersion,
+  {
+    attachments,
+    base,
+    body,
+    formerAttachments = attachments,
+    marks,
+    path,
+    rev,
+  }: Omit<RefusedDocumentVersion, 'deleted' | 'error' | 'reason'>,
 ): DeviceDocumentEntry {
   assert(path, 'only a refused edit with a path is made unsent again');
   const versions = [{ rev, body, marks, attachments: formerAttachments, isOwn: true }];

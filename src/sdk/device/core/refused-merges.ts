@@ -13,6 +13,7 @@ import {
   type RevisionGraph,
   type RevisionGraphNode,
 } from '../../../core/document/graph/revision-graph.ts';
+import { writeIdOfRevision } from '../../../core/document/merge/field-versions.ts';
 import { hasSameAttachments } from '../../../core/document/same-content.ts';
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import { contextOfDocument } from './document-context.ts';
@@ -29,6 +30,9 @@ import { applyDeviceEdit } from './edits.ts';
 import type { DocumentPushOffer } from './push-offers.ts';
 import { withReturnedValues } from './returned-values.ts';
 import { mergedInto } from './save-merge.ts';
+
+/** A form has to find its last saves among them, or it would count their votes again. */
+const redoneMax = 32;
 
 /**
  * The edits stay unsent, so that the next push gets an answer about each of them alone. Undefined when no merge was refused, or
@@ -61,6 +65,9 @@ export function withdrawRefusedMerges(
   const kept = graph.nodes.filter(({ revision }) => needed.has(revision));
   const withdrawn = graph.nodes.filter(({ revision }) => !needed.has(revision));
   if (!withdrawn.some(({ revision }) => refused.has(revision))) return undefined;
+  // The side of a conflict takes writes of the others. An edit that is made again would count twice beside it.
+  const taken = kept.flatMap(({ revision }) => versionOf(revision)?.marks ?? []).join();
+  if (withdrawn.some(({ revision }) => taken.includes(writeIdOfRevision(revision, context.digest)))) return undefined;
   let next: DeviceDocumentEntry | undefined = replaceDeviceEntryGraph(entry, buildRevisionGraph(kept));
   for (const node of withdrawn.toReversed()) {
     const version = versionOf(node.revision);
@@ -105,5 +112,9 @@ function redoEdit(
     { parents: [side.rev], body, attachments: side.attachments },
     context,
   );
-  return applyDeviceEdit(entry, again, { ...context, ms: edit.ms ?? context.ms }).entry;
+  const made = applyDeviceEdit(entry, again, { ...context, ms: edit.ms ?? context.ms });
+  const ids = new Set(edits.map(({ revision }) => revision));
+  const earlier = (entry.redone ?? []).map(([id, present]) => [id, ids.has(present) ? made.rev : present] as const);
+  const redone = [...[...ids].map((id) => [id, made.rev] as const), ...earlier].slice(0, redoneMax);
+  return { ...made.entry, redone };
 }

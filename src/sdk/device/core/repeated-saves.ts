@@ -23,10 +23,12 @@ import {
   findDescendantLeaf,
   findRevisionInDeviceEntry,
   presentRevisionOf,
+  revisionWithChangesOf,
 } from './document-entry.ts';
 import { applyDraftSaveToDeviceEntry, type DraftSave, type EarlierSave } from './draft-saves.ts';
 import { canonicalDocumentBodyOf } from './edits.ts';
 import { fieldRuleAtPath, withFieldsOf } from './own-values.ts';
+import { reinstateRefusedEdit } from './pulled-documents.ts';
 import { dismissRefusedEdit } from './push-offers.ts';
 
 export interface SaveCall extends DraftSave {
@@ -36,6 +38,8 @@ export interface SaveCall extends DraftSave {
 }
 
 interface RememberedSave extends EarlierSave, Pick<SaveCall, 'shown' | 'wanted'> {
+  /** Whether it has changed a counter. */
+  readonly counts: boolean;
   /** By path: the fields that were named by the last save that gave it another value than the one that was read. */
   readonly namedWith: ReadonlyMap<string, readonly string[]>;
   /** The paths that a refusal of `version` takes away. Undefined if it takes other edits away too. */
@@ -50,6 +54,7 @@ interface SavesOfRead extends Pick<SaveCall, 'rev'> {
 
 /** For each document. Only a copy needs this list to find its saves. */
 const recentReadsMax = 8;
+const countingSavesMax = 32;
 
 /** Rule 3. */
 export class SaveMemory {
@@ -72,52 +77,56 @@ export class SaveMemory {
 
 /** The caller gives `remembered` to the memory once the entry is stored. */
 export function applySaveCall(
-  entry: DeviceDocumentEntry,
+  stored: DeviceDocumentEntry,
   saving: SaveCall,
   memory: SaveMemory,
   context: DeviceWriteContext,
 ) {
   const { named, rev } = saving;
-  const saves = (rev || entry.sides > 0 ? memory.find(saving)?.saves : undefined) ?? [];
+  const saves = (rev || stored.sides > 0 ? memory.find(saving)?.saves : undefined) ?? [];
   const [latest] = saves;
-  const earlier = saves.find((each) => stillCounts(entry, each));
-  const shown = saving.shown ?? latest?.shown ?? findRevisionInDeviceEntry(entry, presentRevisionOf(entry, rev));
-  const known = latest?.first ?? (shown && shownBodyOf(entry, shown, context));
+  const shown = saving.shown ?? latest?.shown ?? findRevisionInDeviceEntry(stored, presentRevisionOf(stored, rev));
+  const known = latest?.first ?? (shown && shownBodyOf(stored, shown, context));
   const first = known ?? saving.seen;
   const given = withNamedFields(first, saving.wanted, named);
   const changed = listChangedPaths(first, given);
+  const isCounter = (path: string) => fieldRuleAtPath(path, context) === 'counter';
   const isKeptCounter = (path: string, save: RememberedSave | undefined) =>
-    fieldRuleAtPath(path, context) === 'counter' &&
-    !changed.includes(path) &&
-    named.some((name) => !save?.namedWith.get(path)?.includes(name));
+    isCounter(path) && !changed.includes(path) && named.some((name) => !save?.namedWith.get(path)?.includes(name));
+  const writes = (path: string) => named.includes(fieldNamesOfPath(path)[0]!) && !isKeptCounter(path, latest);
+  const countsAgain = [...(latest?.namedWith.keys() ?? [])].some((path) => isCounter(path) && writes(path));
+  const rest = latest?.unsentPaths?.every(writes) ? withoutRefusalOf(stored, latest) : stored;
+  const entry = countsAgain ? withRefusedSave(rest, saves) : rest;
 
+  const earlier = saves.find((each) => stillCounts(entry, each));
   const seen = earlier?.wanted ?? first;
   const kept = listChangedPaths(first, seen).filter((path) => isKeptCounter(path, earlier));
   const wanted = withFieldsOf(withNamedFields(seen, given, named), seen, new Set(kept));
   // Without the revision, nobody can tell whether the program has changed `seen`, or somebody else the document.
   const isClash = !known && given === first && differsFromPresent(entry, given, saving, context);
-  const writes = (path: string) => named.includes(fieldNamesOfPath(path)[0]!) && !isKeptCounter(path, latest);
-  const before = latest?.unsentPaths?.every(writes) ? withoutRefusalOf(entry, latest) : entry;
-  const saved = applyDraftSaveToDeviceEntry(before, { ...saving, seen, shown, wanted, earlier, isClash }, context);
+  const saved = applyDraftSaveToDeviceEntry(entry, { ...saving, seen, shown, wanted, earlier, isClash }, context);
   const { version } = saved;
   if (!version) return { ...saved, remembered: undefined };
 
   const pathsBefore = unsentPathsOf(entry, earlier);
   const unsentPaths = pathsBefore && [...new Set([...pathsBefore, ...listChangedPaths(seen, wanted)])];
   const namedWith = new Map([...(earlier?.namedWith ?? []), ...changed.map((path) => [path, named] as const)]);
-  // Of the earlier saves, one stays: the latest that a node has, and so cannot refuse any more.
-  const taken = saves.find(
-    ({ version }) => entry.history.includes(version.rev) && !entry.unsent?.includes(version.rev),
-  );
-  return {
-    ...saved,
-    remembered: [{ first, shown, wanted, version, namedWith, unsentPaths }, ...(taken ? [taken] : [])],
-  };
+  const counts = listChangedPaths(seen, wanted).some(isCounter);
+  const remembered = [{ counts, first, shown, wanted, version, namedWith, unsentPaths }, ...savesToKeep(entry, saves)];
+  return { ...saved, remembered };
 }
 
-/** A refused or discarded save has left the history. So has one that was made again under another id. */
+/** A node may take one save and refuse the next. So those stay that have counted, and the latest that a node has. */
+function savesToKeep(entry: DeviceDocumentEntry, saves: readonly RememberedSave[]): RememberedSave[] {
+  const isSent = ({ version }: RememberedSave) => !entry.unsent?.includes(revisionWithChangesOf(entry, version.rev));
+  const taken = saves.findIndex((each) => entry.history && stillCounts(entry, each) && isSent(each));
+  const counting = saves.filter(({ counts }, at) => counts && (taken < 0 || at < taken));
+  return [...counting.slice(0, countingSavesMax), ...(saves[taken] ? [saves[taken]] : [])];
+}
+
+/** A refused or discarded save has left the history. */
 function stillCounts(entry: DeviceDocumentEntry, { version }: RememberedSave): boolean {
-  return entry.history ? entry.history.includes(presentRevisionOf(entry, version.rev)) : !entry.refused?.length;
+  return entry.history ? entry.history.includes(revisionWithChangesOf(entry, version.rev)) : !entry.refused?.length;
 }
 
 function differsFromPresent(
@@ -135,6 +144,22 @@ function differsFromPresent(
 function withoutRefusalOf(entry: DeviceDocumentEntry, { version }: RememberedSave): DeviceDocumentEntry {
   const isRefused = entry.refused?.some(({ history, rev }) => rev === version.rev && !history);
   return isRefused ? dismissRefusedEdit(entry, version.rev) : entry;
+}
+
+/** Makes a save unsent again that a refused edit still has. A save that repeated its votes would count them once more at a retry. */
+function withRefusedSave(entry: DeviceDocumentEntry, saves: readonly RememberedSave[]): DeviceDocumentEntry {
+  const holderOf = ({ version }: RememberedSave) =>
+    entry.refused?.find(({ path }) => path?.includes(revisionWithChangesOf(entry, version.rev)));
+  const last = saves.findIndex((each) => stillCounts(entry, each));
+  const gone = last < 0 ? saves : saves.slice(0, last);
+  const save = gone.some(({ counts }) => counts) ? gone.find(holderOf) : undefined;
+  const holder = save && holderOf(save);
+  if (!save || !holder?.path || (holder.base && !entry.history.includes(holder.base))) return entry;
+  const at = holder.path.indexOf(save.version.rev);
+  // The later edits stay refused, unless only they have the save, which was made again.
+  const edit = at > 0 ? { ...save.version, base: holder.base, path: holder.path.slice(at) } : holder;
+  const refused = entry.refused?.map((each) => (each === edit ? { ...each, isContinued: true } : each));
+  return { ...reinstateRefusedEdit(entry, edit), refused };
 }
 
 /** Undefined when the entry has other unsent edits than the saves of this read. */
