@@ -365,8 +365,8 @@ describe('among 3,000 cards', () => {
     let parsedAtPause = 0;
     const { cards } = tab({
       upgrade(row) {
-        // These documents use up a time slice each.
-        if (++parsed % 100 === 0 && parsed < 400) for (const end = performance.now() + 12; performance.now() < end; );
+        // These documents use up a time slice each. The first pause may end before a timer is due, so they lie in different steps.
+        if (++parsed % 600 === 0 && parsed < 3_000) for (const end = performance.now() + 12; performance.now() < end; );
         if (parsed !== 100) return row;
         setTimeout(() => (parsedAtPause = parsed));
         during = Promise.all(
