@@ -13,8 +13,8 @@ interface Card {
 }
 
 const world = new RuledWorld();
-/** Stories that have shown a fault, all with refused merges. */
-const findings = [23, 70, 93, 212, 340, 399];
+/** Stories that have shown a fault. */
+const findings = [23, 58, 70, 93, 137, 180, 212, 340, 353, 399, 440];
 const seeds = [...new Set([...Array(sizeOfRun(20, 600)).keys(), ...findings])];
 
 it.each(seeds)('a counter has each step once in story %i', async (seed) => {
@@ -45,8 +45,10 @@ it.each(seeds)('a counter has each step once in story %i', async (seed) => {
       await draft.flush();
     },
     async () => {
-      form = { ...form, ...change('form', form) };
-      await cards.save(seen, form);
+      const changed = change('form', form);
+      form = { ...form, ...changed };
+      // Some forms name only the field that the person has touched.
+      await cards.save(seen, seed % 61 > 40 ? changed : form);
     },
     () => cards.get('a').then((card) => cards.save(card!, change('save', card!))),
     () => {

@@ -23,6 +23,7 @@ import {
   findDescendantLeaf,
   findRevisionInDeviceEntry,
   presentRevisionOf,
+  type RefusedDocumentVersion,
   revisionWithChangesOf,
 } from './document-entry.ts';
 import { applyDraftSaveToDeviceEntry, type DraftSave, type EarlierSave } from './draft-saves.ts';
@@ -91,16 +92,20 @@ export function applySaveCall(
   const given = withNamedFields(first, saving.wanted, named);
   const changed = listChangedPaths(first, given);
   const isCounter = (path: string) => fieldRuleAtPath(path, context) === 'counter';
-  const isKeptCounter = (path: string, save: RememberedSave | undefined) =>
-    isCounter(path) && !changed.includes(path) && named.some((name) => !save?.namedWith.get(path)?.includes(name));
-  const writes = (path: string) => named.includes(fieldNamesOfPath(path)[0]!) && !isKeptCounter(path, latest);
-  const countsAgain = [...(latest?.namedWith.keys() ?? [])].some((path) => isCounter(path) && writes(path));
+  const isKeptCounter = (path: string) =>
+    isCounter(path) && !changed.includes(path) && named.some((name) => !latest?.namedWith.get(path)?.includes(name));
+  const writes = (path: string) => named.includes(fieldNamesOfPath(path)[0]!) && !isKeptCounter(path);
   const rest = latest?.unsentPaths?.every(writes) ? withoutRefusalOf(stored, latest) : stored;
-  const entry = countsAgain ? withRefusedSave(rest, saves) : rest;
+  const vote = findRefusedVote(rest, saves);
+  const countersOf = ({ namedWith }: RememberedSave) => [...namedWith.keys()].filter(isCounter);
+  const entry = vote && countersOf(vote.save).some(writes) ? withRefusedSave(rest, vote.save, vote.holder) : rest;
 
   const earlier = saves.find((each) => stillCounts(entry, each));
-  const seen = earlier?.wanted ?? first;
-  const kept = listChangedPaths(first, seen).filter((path) => isKeptCounter(path, earlier));
+  const before = earlier?.wanted ?? first;
+  // A later save lacks the votes that were refused at its time.
+  const counted = saves.find((each) => each.counts && stillCounts(entry, each));
+  const seen = counted ? withFieldsOf(before, counted.wanted, new Set(countersOf(counted))) : before;
+  const kept = listChangedPaths(first, seen).filter(isKeptCounter);
   const wanted = withFieldsOf(withNamedFields(seen, given, named), seen, new Set(kept));
   // Without the revision, nobody can tell whether the program has changed `seen`, or somebody else the document.
   const isClash = !known && given === first && differsFromPresent(entry, given, saving, context);
@@ -110,7 +115,7 @@ export function applySaveCall(
 
   const pathsBefore = unsentPathsOf(entry, earlier);
   const unsentPaths = pathsBefore && [...new Set([...pathsBefore, ...listChangedPaths(seen, wanted)])];
-  const namedWith = new Map([...(earlier?.namedWith ?? []), ...changed.map((path) => [path, named] as const)]);
+  const namedWith = new Map([...(latest?.namedWith ?? []), ...changed.map((path) => [path, named] as const)]);
   const counts = listChangedPaths(seen, wanted).some(isCounter);
   const remembered = [{ counts, first, shown, wanted, version, namedWith, unsentPaths }, ...savesToKeep(entry, saves)];
   return { ...saved, remembered };
@@ -119,9 +124,9 @@ export function applySaveCall(
 /** A node may take one save and refuse the next. So those stay that have counted, and the latest that a node has. */
 function savesToKeep(entry: DeviceDocumentEntry, saves: readonly RememberedSave[]): RememberedSave[] {
   const isSent = ({ version }: RememberedSave) => !entry.unsent?.includes(revisionWithChangesOf(entry, version.rev));
-  const taken = saves.findIndex((each) => entry.history && stillCounts(entry, each) && isSent(each));
-  const counting = saves.filter(({ counts }, at) => counts && (taken < 0 || at < taken));
-  return [...counting.slice(0, countingSavesMax), ...(saves[taken] ? [saves[taken]] : [])];
+  const taken = saves.find((each) => entry.history && stillCounts(entry, each) && isSent(each));
+  const counting = saves.filter(({ counts }) => counts).slice(0, countingSavesMax);
+  return saves.filter((each) => each === taken || counting.includes(each));
 }
 
 /** A refused or discarded save has left the history. */
@@ -146,18 +151,23 @@ function withoutRefusalOf(entry: DeviceDocumentEntry, { version }: RememberedSav
   return isRefused ? dismissRefusedEdit(entry, version.rev) : entry;
 }
 
-/** Makes a save unsent again that a refused edit still has. A save that repeated its votes would count them once more at a retry. */
-function withRefusedSave(entry: DeviceDocumentEntry, saves: readonly RememberedSave[]): DeviceDocumentEntry {
-  const holderOf = ({ version }: RememberedSave) =>
-    entry.refused?.find(({ path }) => path?.includes(revisionWithChangesOf(entry, version.rev)));
-  const last = saves.findIndex((each) => stillCounts(entry, each));
-  const gone = last < 0 ? saves : saves.slice(0, last);
-  const save = gone.some(({ counts }) => counts) ? gone.find(holderOf) : undefined;
-  const holder = save && holderOf(save);
-  if (!save || !holder?.path || (holder.base && !entry.history.includes(holder.base))) return entry;
-  const at = holder.path.indexOf(save.version.rev);
-  // The later edits stay refused, unless only they have the save, which was made again.
-  const edit = at > 0 ? { ...save.version, base: holder.base, path: holder.path.slice(at) } : holder;
+/** The last save that has counted, if only a refused edit has it. A save that repeated its votes would count them twice at a retry. */
+function findRefusedVote(entry: DeviceDocumentEntry, saves: readonly RememberedSave[]) {
+  for (const save of saves.filter(({ counts }) => counts)) {
+    if (stillCounts(entry, save)) return undefined;
+    const rev = revisionWithChangesOf(entry, save.version.rev);
+    const holder = entry.refused?.find(
+      ({ base, path }) => path?.includes(rev) && (!base || entry.history.includes(base)),
+    );
+    if (holder) return { holder, save };
+  }
+  return undefined;
+}
+
+/** Makes the save unsent again. The later edits of the holder stay refused, unless the save cannot be parted from them. */
+function withRefusedSave(entry: DeviceDocumentEntry, { version }: RememberedSave, holder: RefusedDocumentVersion) {
+  const at = holder.path!.indexOf(version.rev);
+  const edit = at > 0 ? { ...version, base: holder.base, path: holder.path!.slice(at) } : holder;
   const refused = entry.refused?.map((each) => (each === edit ? { ...each, isContinued: true } : each));
   return { ...reinstateRefusedEdit(entry, edit), refused };
 }

@@ -49,6 +49,8 @@ export function retryRefusedEdit(
     const apart = setFormerTalliesApart(lost, entry.history, context);
     return resolveDeviceConflict(mergeDeviceDocumentEntries(rest, apart), context);
   }
+  // A later edit that was retried or continued has brought this one back.
+  if (path && findRevisionGraphNode(parseRevisionHistory(entry.history), rev)) return rest;
   const yields = yieldingKindOf(rev);
   // A revision that yields goes on doing so, or its retry would replace the values that it has found.
   if (yields && entry.sides > 0)
