@@ -5,8 +5,9 @@
  * as it was read keeps the count, if it also names a field that the counting save did not.
  */
 
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
+import { revisionsLimit } from '../../src/sdk/device/core/document-entry.ts';
 import type { DeviceDatabase, Settings } from '../../src/sdk/device/device.ts';
 import { sizeOfRun } from '../runner/cases.ts';
 import { LoneNode } from './lone-node.ts';
@@ -27,7 +28,7 @@ const ways: Settings[] = [{}, { strategy: 'multi-leader', resolver: 'merge' }, c
 
 async function openCards(settings: Settings) {
   const world = await LoneNode.withNotes(settings);
-  const { notes, offline } = world.phone('notes');
+  const { hold, notes, offline } = world.phone('notes');
   const [cards, remote] = [notes as unknown as DeviceDatabase<Card>, world.client.database<Card>('notes')];
   const arrival = (id: string, rev: string) =>
     expect.poll(() => cards.get(id), { interval: 2 }).toMatchObject({ _rev: rev });
@@ -35,7 +36,7 @@ async function openCards(settings: Settings) {
     await arrival(id, (await remote.put({ _id: id, ...first })).rev);
     return (await cards.get(id))!;
   }
-  return { arrival, cards, offline, read, remote, world };
+  return { arrival, cards, hold, offline, read, remote, world };
 }
 
 const fieldsOf = ({ done, labels, meta, theirs, title, votes }: Card) => ({
@@ -144,4 +145,60 @@ it.for(ways)('shows the last save beside a value that others have written meanwh
       expect.arrayContaining(isUnseen ? [title, 'theirs'] : ['theirs']),
     );
   }
+});
+
+it.for([{}, counted])('remembers a save that the history has forgotten, under %j', async (settings) => {
+  const { arrival, cards, hold, read, remote } = await openCards(settings);
+  const seen = await read('a');
+  let { _rev } = await cards.save(seen, { title: 'B', votes: 2 });
+  await cards.sent();
+  await hold(async () => {
+    for (let theirs = 1; theirs <= revisionsLimit + 10; theirs++)
+      _rev = (await remote.put({ ...first, _id: 'a', _rev, title: 'B', votes: 2, theirs })).rev;
+  });
+  await arrival('a', _rev);
+  expect(await cards.save(seen, { title: 'A', votes: 2 })).toMatchObject({ title: 'A', votes: 2 });
+});
+
+describe.for(['before', 'after'])('a refused vote counts once if its form saves it again %s the retry', (order) => {
+  async function openForm() {
+    const { arrival, cards, hold, read, remote } = await openCards(counted);
+    const seen = await read('a');
+    const validate = (body: string) =>
+      remote.update('_design/rules', () => ({ validate_doc_update: `function () {${body}}` }) as never);
+    const editAtNode = async (fields: Fields) => (await remote.update('a', (now) => ({ ...now!, ...fields })))!._rev;
+    async function expectOneVoteAfter(work: () => Promise<unknown>) {
+      await hold(() => work().then(() => validate("throw { forbidden: 'locked' };")));
+      await cards.synced();
+      await validate('');
+      const steps = [
+        () => cards.save(seen, { votes: 2 }),
+        () => Promise.all(cards.sync.refused.map((each) => cards.retry(each))),
+      ];
+      for (const step of order === 'before' ? steps : steps.toReversed()) await step().then(() => cards.synced());
+      expect(await remote.get('a')).toMatchObject({ votes: 2 });
+    }
+    return { arrival, cards, editAtNode, expectOneVoteAfter, seen };
+  }
+
+  it('after a later edit has ended its conflict', async () => {
+    const { arrival, cards, editAtNode, expectOneVoteAfter, seen } = await openForm();
+    await editAtNode({ title: 'B' });
+    await arrival('a', await editAtNode({ title: 'C' }));
+    await expectOneVoteAfter(async () => {
+      await cards.save(seen, { title: 'of the form', votes: 2 });
+      await cards.save((await cards.get('a'))!, { title: 'final' });
+    });
+  });
+
+  it('after the person has chosen the other side', async () => {
+    const { arrival, cards, editAtNode, expectOneVoteAfter, seen } = await openForm();
+    await editAtNode({ title: 'B' });
+    await arrival('a', await editAtNode({ title: 'C' }));
+    await expectOneVoteAfter(async () => {
+      await cards.save(seen, { title: 'of the form', votes: 2 });
+      const { _conflicts } = (await cards.get('a', { conflicts: true }))!;
+      await cards.remove({ _id: 'a', _rev: _conflicts![0]! });
+    });
+  });
 });

@@ -48,7 +48,14 @@ export class LoneNode {
       await work();
       Object.assign(line, before);
     };
-    return { device, line, offline, storage, notes: device.database<Note>(name, ofDatabase(options)) };
+    /** Holds the traffic up during the work. Unlike `offline`, this does not make the device pause afterwards. */
+    const hold = async (work: () => Promise<unknown>) => {
+      const working = Promise.resolve().then(work);
+      line.news = () => working;
+      line.fetch = (url, init) => working.then(() => this.fetch(url, init));
+      await working;
+    };
+    return { device, hold, line, offline, storage, notes: device.database<Note>(name, ofDatabase(options)) };
   }
 
   async post(path: string, body: object = {}): Promise<unknown> {

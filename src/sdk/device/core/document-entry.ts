@@ -165,7 +165,7 @@ export const unknownPastCut = -1;
 /** The `cut` of an id that may have any past, and whose revisions no node has; see blind-creations.ts. */
 export const blindCut = -2;
 /** As on a node that has the default setting. */
-const revisionsLimit = 1_000;
+export const revisionsLimit = 1_000;
 /** A device tells no other replica which branches have ended, so it remembers fewer of them than a node. */
 const branchesLimit = 250;
 /** A side that arrives late often comes from one of the last versions. */
@@ -193,11 +193,6 @@ export function presentRevisionOf<Named extends string | undefined>(
   named: Named,
 ): Named | RevisionId {
   return (named && versions.find(({ formerRev }) => formerRev === (named as string))?.rev) ?? named;
-}
-
-/** The revision that has the changes of an own edit. Unlike the result of {@link presentRevisionOf}, it may have another content. */
-export function revisionWithChangesOf(entry: DeviceDocumentEntry, edit: RevisionId): RevisionId {
-  return entry.redone?.find(([former]) => former === edit)?.[1] ?? presentRevisionOf(entry, edit);
 }
 
 export function deviceEntryLiveLeaves({ sides, versions }: DeviceDocumentEntry): readonly DeviceDocumentVersion[] {

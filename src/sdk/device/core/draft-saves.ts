@@ -32,8 +32,8 @@ import {
   type RefusedDocumentVersion,
   recordsFieldVersions,
   replaceDeviceEntryGraph,
-  revisionWithChangesOf,
 } from './document-entry.ts';
+import { shareOfSaveIn } from './earlier-saves.ts';
 import { applyDeviceEdit, canonicalDocumentBodyOf, type DeviceEdit, parentRevisionsForEdit } from './edits.ts';
 import { applyOwnEdit, changesNothing } from './own-edits.ts';
 import {
@@ -313,8 +313,7 @@ function editOfSeen(
   const { earlier, rev, seen, step, wanted } = saving;
   const source = findRevisionInDeviceEntry(entry, rev) ?? present;
   // A merge adds up the changes of counters, sets and texts. So the branch leaves out those that the earlier saves have.
-  const stillCounts =
-    earlier && (!entry.history || entry.history.includes(revisionWithChangesOf(entry, earlier.version.rev)));
+  const stillCounts = earlier && shareOfSaveIn(entry, earlier.version, context) !== 'none';
   const first = stillCounts && recordsFieldVersions(context) && earlier.first;
   const rest = first && mergedInto(first, { seen: withValuesOf(seen, first, context), wanted }, context);
   const body = unrounded(rest || wanted, source?.body);

@@ -149,12 +149,8 @@ export function takesWriteBack(
   );
 }
 
-function isShared(path: string, context: DeviceWriteContext): boolean {
-  return isSharedField(fieldNamesOfPath(path), context);
-}
-
-export function isSharedField(names: readonly string[], context: DeviceWriteContext): boolean {
-  const [[name], ofField] = [names, ruleScopeAtPath(documentRuleScope(context.rules), names).rule];
+export function isShared(path: string, context: DeviceWriteContext): boolean {
+  const [[name], ofField] = [fieldNamesOfPath(path), fieldRuleAtPath(path, context)];
   const isText = typeof context.rule === 'object' && (name === 'text' || name === 'yjs');
   return isText || ofField === 'counter' || ofField === 'set';
 }

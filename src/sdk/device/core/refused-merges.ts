@@ -24,15 +24,13 @@ import {
   findRevisionInDeviceEntry,
   liveLeavesKeyOf,
   replaceDeviceEntryGraph,
+  revisionsLimit,
   versionInDeviceEntry,
 } from './document-entry.ts';
 import { applyDeviceEdit } from './edits.ts';
 import type { DocumentPushOffer } from './push-offers.ts';
 import { withReturnedValues } from './returned-values.ts';
 import { mergedInto } from './save-merge.ts';
-
-/** A form has to find its last saves among them, or it would count their votes again. */
-const redoneMax = 32;
 
 /**
  * The edits stay unsent, so that the next push gets an answer about each of them alone. Undefined when no merge was refused, or
@@ -68,6 +66,9 @@ export function withdrawRefusedMerges(
   // The side of a conflict takes writes of the others. An edit that is made again would count twice beside it.
   const taken = kept.flatMap(({ revision }) => versionOf(revision)?.marks ?? []).join();
   if (withdrawn.some(({ revision }) => taken.includes(writeIdOfRevision(revision, context.digest)))) return undefined;
+  // Once the person has removed a side, only the merge has its votes.
+  if (kept.some(({ deleted, revision }) => deleted && unsent.has(revision) && !versionOf(revision)?.isMerge))
+    return undefined;
   let next: DeviceDocumentEntry | undefined = replaceDeviceEntryGraph(entry, buildRevisionGraph(kept));
   for (const node of withdrawn.toReversed()) {
     const version = versionOf(node.revision);
@@ -112,9 +113,10 @@ function redoEdit(
     { parents: [side.rev], body, attachments: side.attachments },
     context,
   );
-  const made = applyDeviceEdit(entry, again, { ...context, ms: edit.ms ?? context.ms });
+  // A form has to find its saves, or it would count their votes again. Without runs, the id alone finds their counts in a tally.
+  const made = applyDeviceEdit(entry, again, { ...context, ms: edit.ms ?? context.ms, runs: undefined });
   const ids = new Set(edits.map(({ revision }) => revision));
   const earlier = (entry.redone ?? []).map(([id, present]) => [id, ids.has(present) ? made.rev : present] as const);
-  const redone = [...[...ids].map((id) => [id, made.rev] as const), ...earlier].slice(0, redoneMax);
+  const redone = [...[...ids].map((id) => [id, made.rev] as const), ...earlier].slice(0, revisionsLimit);
   return { ...made.entry, redone };
 }

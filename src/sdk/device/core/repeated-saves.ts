@@ -24,9 +24,9 @@ import {
   findRevisionInDeviceEntry,
   presentRevisionOf,
   type RefusedDocumentVersion,
-  revisionWithChangesOf,
 } from './document-entry.ts';
 import { applyDraftSaveToDeviceEntry, type DraftSave, type EarlierSave } from './draft-saves.ts';
+import { findRefusedEditWith, revisionWithChangesOf, shareOfSaveIn } from './earlier-saves.ts';
 import { canonicalDocumentBodyOf } from './edits.ts';
 import { fieldRuleAtPath, withFieldsOf } from './own-values.ts';
 import { reinstateRefusedEdit } from './pulled-documents.ts';
@@ -96,20 +96,21 @@ export function applySaveCall(
     isCounter(path) && !changed.includes(path) && named.some((name) => !latest?.namedWith.get(path)?.includes(name));
   const writes = (path: string) => named.includes(fieldNamesOfPath(path)[0]!) && !isKeptCounter(path);
   const rest = latest?.unsentPaths?.every(writes) ? withoutRefusalOf(stored, latest) : stored;
-  const vote = findRefusedVote(rest, saves);
+  const vote = findRefusedVote(rest, saves, context);
   const countersOf = ({ namedWith }: RememberedSave) => [...namedWith.keys()].filter(isCounter);
   const entry = vote && countersOf(vote.save).some(writes) ? withRefusedSave(rest, vote.save, vote.holder) : rest;
 
-  const earlier = saves.find((each) => stillCounts(entry, each));
+  const earlier = saves.find(({ version }) => shareOfSaveIn(entry, version, context) === 'all');
   const before = earlier?.wanted ?? first;
   // A later save lacks the votes that were refused at its time.
-  const counted = saves.find((each) => each.counts && stillCounts(entry, each));
+  const counted = saves.find(({ counts, version }) => counts && shareOfSaveIn(entry, version, context) !== 'none');
   const seen = counted ? withFieldsOf(before, counted.wanted, new Set(countersOf(counted))) : before;
   const kept = listChangedPaths(first, seen).filter(isKeptCounter);
   const wanted = withFieldsOf(withNamedFields(seen, given, named), seen, new Set(kept));
   // Without the revision, nobody can tell whether the program has changed `seen`, or somebody else the document.
   const isClash = !known && given === first && differsFromPresent(entry, given, saving, context);
-  const saved = applyDraftSaveToDeviceEntry(entry, { ...saving, seen, shown, wanted, earlier, isClash }, context);
+  const next = { ...saving, seen, shown, wanted, earlier: earlier ?? counted, isClash };
+  const saved = applyDraftSaveToDeviceEntry(entry, next, context);
   const { version } = saved;
   if (!version) return { ...saved, remembered: undefined };
 
@@ -117,21 +118,18 @@ export function applySaveCall(
   const unsentPaths = pathsBefore && [...new Set([...pathsBefore, ...listChangedPaths(seen, wanted)])];
   const namedWith = new Map([...(latest?.namedWith ?? []), ...changed.map((path) => [path, named] as const)]);
   const counts = listChangedPaths(seen, wanted).some(isCounter);
-  const remembered = [{ counts, first, shown, wanted, version, namedWith, unsentPaths }, ...savesToKeep(entry, saves)];
-  return { ...saved, remembered };
+  const save = { counts, first, shown, wanted, version, namedWith, unsentPaths };
+  return { ...saved, remembered: [save, ...savesToKeep(entry, saves, context)] };
 }
 
 /** A node may take one save and refuse the next. So those stay that have counted, and the latest that a node has. */
-function savesToKeep(entry: DeviceDocumentEntry, saves: readonly RememberedSave[]): RememberedSave[] {
+function savesToKeep(entry: DeviceDocumentEntry, saves: readonly RememberedSave[], context: DeviceWriteContext) {
   const isSent = ({ version }: RememberedSave) => !entry.unsent?.includes(revisionWithChangesOf(entry, version.rev));
-  const taken = saves.find((each) => entry.history && stillCounts(entry, each) && isSent(each));
+  const taken = saves.find(
+    (each) => entry.history && isSent(each) && shareOfSaveIn(entry, each.version, context) === 'all',
+  );
   const counting = saves.filter(({ counts }) => counts).slice(0, countingSavesMax);
   return saves.filter((each) => each === taken || counting.includes(each));
-}
-
-/** A refused or discarded save has left the history. */
-function stillCounts(entry: DeviceDocumentEntry, { version }: RememberedSave): boolean {
-  return entry.history ? entry.history.includes(revisionWithChangesOf(entry, version.rev)) : !entry.refused?.length;
 }
 
 function differsFromPresent(
@@ -152,13 +150,10 @@ function withoutRefusalOf(entry: DeviceDocumentEntry, { version }: RememberedSav
 }
 
 /** The last save that has counted, if only a refused edit has it. A save that repeated its votes would count them twice at a retry. */
-function findRefusedVote(entry: DeviceDocumentEntry, saves: readonly RememberedSave[]) {
+function findRefusedVote(entry: DeviceDocumentEntry, saves: readonly RememberedSave[], context: DeviceWriteContext) {
   for (const save of saves.filter(({ counts }) => counts)) {
-    if (stillCounts(entry, save)) return undefined;
-    const rev = revisionWithChangesOf(entry, save.version.rev);
-    const holder = entry.refused?.find(
-      ({ base, path }) => path?.includes(rev) && (!base || entry.history.includes(base)),
-    );
+    if (shareOfSaveIn(entry, save.version, context) !== 'none') return undefined;
+    const holder = findRefusedEditWith(entry, save.version, context);
     if (holder) return { holder, save };
   }
   return undefined;

@@ -18,7 +18,7 @@ import {
 } from '../../../core/document/merge/field-versions.ts';
 import { yieldingKindOf } from '../../../core/document/merge/yielding-roots.ts';
 import { formatRevisionHistory, parseRevisionHistory } from '../../../core/sync/synced-document.ts';
-import { writableFieldsOf } from './changed-fields.ts';
+import { fieldNamesOfPath, pathInside, writableFieldsOf } from './changed-fields.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
 import {
   type DeviceDocumentEntry,
@@ -29,7 +29,7 @@ import {
 } from './document-entry.ts';
 import { applyDeviceEdit, type DeviceEditResult, parentRevisionsForEdit } from './edits.ts';
 import { setFormerTalliesApart } from './former-tallies.ts';
-import { isSharedField } from './own-values.ts';
+import { isShared } from './own-values.ts';
 import { mergeDeviceDocumentEntries, reinstateRefusedEdit } from './pulled-documents.ts';
 import { dismissRefusedEdit } from './push-offers.ts';
 
@@ -82,18 +82,23 @@ function redoRefusedEdit(
   if (!path || parents[0] !== base) return applyDeviceEdit(entry, { ...refused, parents }, context);
   const own = new Set(path.map((each) => writeIdOfRevision(each, context.digest)));
   const vector = decodeFieldVersions(refused.marks ?? '') ?? emptyVersionVector;
-  const written = listFieldsWrittenBy(own, writableFieldsOf(refused), vector);
+  const written = listFieldsWrittenBy(own, writableFieldsOf(refused), vector, '');
   // The retry equals its parent, but `latest` has to take its values for written now.
-  const knownWrites = written.filter((names) => !isSharedField(names, context)).map((names) => ({ path: names }));
+  const knownWrites = written.flatMap((each) => (isShared(each, context) ? [] : { path: fieldNamesOfPath(each) }));
   return applyDeviceEdit(reinstateRefusedEdit(entry, refused), { ...refused, parents: [rev], knownWrites }, context);
 }
 
-function listFieldsWrittenBy(revisions: ReadonlySet<string>, value: unknown, vector: FieldVersionVector): string[][] {
+function listFieldsWrittenBy(
+  revisions: ReadonlySet<string>,
+  value: unknown,
+  vector: FieldVersionVector,
+  outer: string,
+): string[] {
   return Object.entries(vector.members ?? {}).flatMap(([name, inner]) => {
-    const field = ownFieldIfJsonObject(value, name);
-    if (isJsonObject(field)) return listFieldsWrittenBy(revisions, field, inner).map((path) => [name, ...path]);
+    const [field, path] = [ownFieldIfJsonObject(value, name), pathInside(outer, name)];
+    if (isJsonObject(field)) return listFieldsWrittenBy(revisions, field, inner, path);
     const isWritten = inner.heads.some((head) => !isUpgradeWrite(head) && revisions.has(splitFieldWriteId(head)[0]));
-    return isWritten ? [[name]] : [];
+    return isWritten ? [path] : [];
   });
 }
 
