@@ -202,3 +202,20 @@ describe.for(['before', 'after'])('a refused vote counts once if its form saves 
     });
   });
 });
+
+it('counts the vote of a form once after its document has left the selector, beside an earlier refusal', async () => {
+  const world = await LoneNode.withNotes(counted);
+  const remote = world.client.database<Card>('notes');
+  const validation = "function (card) { if (card.title === 'bad') throw { forbidden: 'bad' }; }";
+  await remote.put({ _id: '_design/rules', validate_doc_update: validation } as never);
+  await remote.put({ _id: 'a', ...first });
+  const cards = world.phone('notes', { selector: { done: false } }).notes as unknown as DeviceDatabase<Card>;
+  await cards.save((await cards.get('a'))!, { title: 'bad' });
+  await expect.poll(() => cards.sync.refused).toHaveLength(1);
+  await cards.synced();
+  const seen = (await cards.get('a'))!;
+  await cards.save(seen, { done: true, votes: 2 });
+  await expect.poll(() => cards.get('a')).toBeUndefined();
+  await cards.save(seen, { done: true, title: 'B', votes: 2 });
+  await expect.poll(() => remote.get('a')).toMatchObject({ title: 'B', votes: 2 });
+});

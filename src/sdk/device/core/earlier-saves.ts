@@ -33,11 +33,13 @@ type Share = 'all' | 'part' | 'none';
 
 /** How many changes of the save the document has. A refused or discarded save has left it. */
 export function shareOfSaveIn(entry: DeviceDocumentEntry, save: SyncedRevision, context: DeviceWriteContext): Share {
-  if (!entry.history) return entry.refused?.length ? 'none' : 'all';
-  if (entry.history.includes(revisionWithChangesOf(entry, save.rev))) return 'all';
-  if (save.marks) return shareOfWritesIn(deviceEntryLiveLeaves(entry), writesOfSave(entry, save, context));
-  const isForgotten = generationOf(save.rev) <= lastStemmedGeneration(parseRevisionHistory(entry.history));
-  return isForgotten && !entry.refused?.length ? 'all' : 'none';
+  const { history, refused = [] } = entry;
+  const rev = revisionWithChangesOf(entry, save.rev);
+  if (history.includes(rev)) return 'all';
+  if (history && save.marks) return shareOfWritesIn(deviceEntryLiveLeaves(entry), writesOfSave(entry, save, context));
+  const isForgotten = !history || generationOf(rev) <= lastStemmedGeneration(parseRevisionHistory(history));
+  const mayBeRefused = refused.some(({ path }) => !path || path.includes(rev));
+  return isForgotten && !mayBeRefused ? 'all' : 'none';
 }
 
 /** The refused edit whose retry would bring changes of the save back. */
