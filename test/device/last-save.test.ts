@@ -209,7 +209,8 @@ it('counts the vote of a form once after its document has left the selector, bes
   const validation = "function (card) { if (card.title === 'bad') throw { forbidden: 'bad' }; }";
   await remote.put({ _id: '_design/rules', validate_doc_update: validation } as never);
   await remote.put({ _id: 'a', ...first });
-  const cards = world.phone('notes', { selector: { done: false } }).notes as unknown as DeviceDatabase<Card>;
+  const selector: object = { done: false };
+  const cards = world.phone('notes', { selector }).notes as unknown as DeviceDatabase<Card>;
   await cards.save((await cards.get('a'))!, { title: 'bad' });
   await expect.poll(() => cards.sync.refused).toHaveLength(1);
   await cards.synced();

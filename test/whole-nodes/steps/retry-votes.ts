@@ -11,6 +11,7 @@ import { Operator } from '../operator.ts';
 import { deviceVisitsTo, withOwnDatabase } from '../own-database.ts';
 import type { Step } from '../steps.ts';
 
+const blank = { _id: 'a', votes: 0, title: '' };
 const lock = { validate_doc_update: "function (card) { if (card._id === 'a') throw { forbidden: 'locked' }; }" };
 
 export const step: Step = {
@@ -72,7 +73,7 @@ export const step: Step = {
     await withOwnDatabase(world, name, async () => {
       await world.insist('admin', `PUT /${name}`, { replication: { ...drawn, fields: { votes: 'counter' } } }, 412);
       await operator.untilCalm();
-      await visitOther(other, (poll) => poll.put({ _id: 'a', votes: 0, title: '' }));
+      await visitOther(other, (poll) => poll.put(blank));
       await visit(memoryStorage(), (cards) => vote(cards as DeviceDatabase<VotedCard>));
     });
   },

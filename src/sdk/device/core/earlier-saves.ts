@@ -10,9 +10,11 @@ import {
   createSeenWritePredicate,
   decodeFieldVersions,
   emptyVersionVector,
+  type FieldVersionVector,
   type FieldWriteId,
   listNestedVersionVectors,
   listVersionVectorWriteIds,
+  pastWritesMax,
   splitFieldWriteId,
   writeIdOfRevision,
 } from '../../../core/document/merge/field-versions.ts';
@@ -36,10 +38,17 @@ export function shareOfSaveIn(entry: DeviceDocumentEntry, save: SyncedRevision, 
   const { history, refused = [] } = entry;
   const rev = revisionWithChangesOf(entry, save.rev);
   if (history.includes(rev)) return 'all';
-  if (history && save.marks) return shareOfWritesIn(deviceEntryLiveLeaves(entry), writesOfSave(entry, save, context));
-  const isForgotten = !history || generationOf(rev) <= lastStemmedGeneration(parseRevisionHistory(history));
-  const mayBeRefused = refused.some(({ path }) => !path || path.includes(rev));
-  return isForgotten && !mayBeRefused ? 'all' : 'none';
+  const isForgotten = !history || generationOf(rev) <= lastForgottenGeneration(entry, save);
+  if (isForgotten && refused.every(({ path }) => path && !path.includes(rev))) return 'all';
+  return shareOfWritesIn(deviceEntryLiveLeaves(entry), writesOfSave(entry, save, context));
+}
+
+/** Up to this generation, neither the history nor the field versions need to have a trace of a save that a node has taken. */
+function lastForgottenGeneration(entry: DeviceDocumentEntry, save: SyncedRevision): number {
+  const vectors = deviceEntryLiveLeaves(entry).flatMap(listVectors);
+  const hasAllWrites = save.marks && vectors.every(({ past, tally }) => tally || past.length < pastWritesMax);
+  const stemmed = hasAllWrites ? 0 : lastStemmedGeneration(parseRevisionHistory(entry.history));
+  return Math.max(stemmed, ...vectors.flatMap(({ tally }) => (isWellFormedTally(tally) && tally.folded?.[0]) || []));
 }
 
 /** The refused edit whose retry would bring changes of the save back. */
@@ -76,10 +85,14 @@ function shareOfWritesIn(versions: readonly SyncedRevision[], writes: readonly F
 }
 
 /** A tally remembers many more edits than the vector beside it. */
-function listWrites({ marks = '' }: SyncedRevision): FieldWriteId[] {
-  return listNestedVersionVectors(decodeFieldVersions(marks) ?? emptyVersionVector).flatMap((vector) =>
+function listWrites(version: SyncedRevision): FieldWriteId[] {
+  return listVectors(version).flatMap((vector) =>
     isWellFormedTally(vector.tally) ? Object.keys(vector.tally.runs).map(withRun) : listVersionVectorWriteIds(vector),
   );
+}
+
+function listVectors({ marks = '' }: SyncedRevision): FieldVersionVector[] {
+  return listNestedVersionVectors(decodeFieldVersions(marks) ?? emptyVersionVector);
 }
 
 /** The entry of a tally leaves out the run that it has begun itself. */
