@@ -42,6 +42,7 @@ import {
   type SyncedDocument,
   type SyncedRevision,
 } from '../../../core/sync/synced-document.ts';
+import { type DroppedEdits, droppedOutside } from './dropped-edits.ts';
 import type { OwnRevisions } from './own-revisions.ts';
 
 export interface DeviceDocumentVersion extends SyncedRevision {
@@ -100,7 +101,7 @@ interface OwnWrite {
   readonly tab?: string | undefined;
 }
 
-export interface DeviceDocumentEntry extends SyncedDocument {
+export interface DeviceDocumentEntry extends SyncedDocument, DroppedEdits {
   readonly versions: readonly DeviceDocumentVersion[];
   readonly unsent?: readonly RevisionId[] | undefined;
   readonly refused?: readonly RefusedDocumentVersion[] | undefined;
@@ -108,8 +109,6 @@ export interface DeviceDocumentEntry extends SyncedDocument {
   readonly isParty?: boolean | undefined;
   /** The sides whose merge a node has refused; see refused-merges.ts. */
   readonly keptApart?: string | undefined;
-  /** The latest edits that were made again without such a merge, each with the revision that has its changes now. */
-  readonly redone?: readonly (readonly [former: RevisionId, present: RevisionId])[] | undefined;
   /** The device has to ask a node for the full history. */
   readonly isStale?: boolean | undefined;
   /** A node's answer by id since its last purge: whether it lacks the document, which otherwise is deleted or outside the selector. */
@@ -138,6 +137,8 @@ export interface DeviceWriteContext {
   readonly rules?: FieldRules | undefined;
   /** The database may have rules of which the device has not heard. */
   readonly isOutOfTouch?: boolean | undefined;
+  /** The database may once have been restored or created again; see lost-revisions.ts. */
+  readonly wasCompared?: boolean;
   /** When a version was made, by the clocks of the nodes. Undefined when that is not known. */
   readonly timeOf?: ((version: DeviceDocumentVersion) => number | undefined) | undefined;
   readonly user: string | undefined;
@@ -327,6 +328,7 @@ export function replaceDeviceEntryGraph(entry: DeviceDocumentEntry, grown: Revis
     beforeDeletion: sides.length === 0 || unsent.length > 0 ? removed : undefined,
     history: formatRevisionHistory(graph.nodes),
     sides: sides.length,
+    dropped: entry.dropped && droppedOutside(entry, grown),
     refused: entry.refused?.filter(({ isContinued }) => !isContinued || unsent.length > 0),
     ownWrites: unsent.length > 0 ? entry.ownWrites : entry.ownWrites?.slice(-sentWritesMax),
     versions: [...kept].flatMap((revision) => known.get(revision) ?? []),
@@ -366,7 +368,8 @@ export function flagDeviceEntryUnconfirmed(entry: DeviceDocumentEntry): DeviceDo
   return { ...entry, isStale: true, comparison: -1 };
 }
 
-/** Keeps only the refused edits and the counts of saves. Unsent revisions go too, so the caller has to see to invariant 2. */
-export function clearDeviceEntryRevisions({ id, refused, saves }: DeviceDocumentEntry): DeviceDocumentEntry {
-  return { id, history: '', sides: 0, versions: [], refused, saves };
+/** Keeps only the refused edits and the records of saves. Unsent revisions go too, so the caller has to see to invariant 2. */
+export function clearDeviceEntryRevisions(entry: DeviceDocumentEntry): DeviceDocumentEntry {
+  const { dropped, id, redone, refused, saves } = entry;
+  return { id, history: '', sides: 0, versions: [], dropped, redone, refused, saves };
 }

@@ -33,8 +33,10 @@ import {
   recordsFieldVersions,
   replaceDeviceEntryGraph,
 } from './document-entry.ts';
+import { withRedone } from './dropped-edits.ts';
 import { shareOfSaveIn } from './earlier-saves.ts';
 import { applyDeviceEdit, canonicalDocumentBodyOf, type DeviceEdit, parentRevisionsForEdit } from './edits.ts';
+import { flagAsFormer } from './former-tallies.ts';
 import { applyOwnEdit, changesNothing } from './own-edits.ts';
 import {
   listPlainWrites,
@@ -101,7 +103,14 @@ export function applyDraftSaveToDeviceEntry(
   const isMerged = plainBody(version?.body) !== plainBody(saving.wanted);
   const others = saves.filter(([draft]) => draft !== step?.[0]);
   const counted = step ? { ...entry, saves: [step, ...others].slice(0, draftsMax) } : entry;
-  return { entry: resolveDeviceConflict(counted, context), rev, isMerged, version };
+  // Only the program has kept the version that it saves from, which may be one of a former database of this name.
+  const mayBeFormer = context.wasCompared && context.rules && saving.rev && !before.history;
+  return {
+    entry: resolveDeviceConflict(mayBeFormer ? flagAsFormer(counted) : counted, context),
+    rev,
+    isMerged,
+    version,
+  };
 }
 
 function plainBody(body = '{}'): string {
@@ -146,12 +155,14 @@ function applySave(entry: DeviceDocumentEntry, saving: DraftSave, context: Devic
     return { ...saved, entry: { ...saved.entry, refused: flagged } };
   }
   const parents = deletionOf(entry) ?? (base ? [base] : []);
-  const edit = { parents, body: unrounded(saving.wanted, body), attachments, draft: saving.step?.[0] };
   const next = { ...entry, refused: flagged };
-  if (!context.rules || !refused.history || parents.length > 0) return applyOwnEdit(next, edit, context);
   // As a first revision, a lost document would add its counters to those of its copy. After a deletion they conflict.
-  const start = applyDeviceEdit(next, { parents, body: '{}', deleted: true }, context);
-  return applyOwnEdit(start.entry, { ...edit, parents: [start.rev] }, context);
+  const needsDeletion = context.rules && refused.history && parents.length === 0;
+  const start = needsDeletion ? applyDeviceEdit(next, { parents, body: '{}', deleted: true }, context) : undefined;
+  // The edit names no draft, whose next save would replace the revision in which a form looks for its changes.
+  const edit = { parents: start ? [start.rev] : parents, body: unrounded(saving.wanted, body), attachments };
+  const made = applyOwnEdit(start?.entry ?? next, edit, { ...context, runs: undefined });
+  return { ...made, entry: withRedone(made.entry, [refused.rev], made.rev) };
 }
 
 /** The parents of an edit that brings a deleted document back. */

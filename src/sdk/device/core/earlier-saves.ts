@@ -2,7 +2,7 @@
  * Finds out what has become of an earlier save, so that the next one of its form or draft neither repeats nor omits its changes.
  *
  * Usually the history names its revision. But a history forgets old revisions, and a refused edit keeps only its first parents. The
- * field versions then still tell which writes and counts a version has.
+ * field versions then still tell which writes and counts a version has. Where they are silent too, a save counts unless it was dropped.
  */
 
 import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
@@ -35,11 +35,11 @@ type Share = 'all' | 'part' | 'none';
 
 /** How many changes of the save the document has. A refused or discarded save has left it. */
 export function shareOfSaveIn(entry: DeviceDocumentEntry, save: SyncedRevision, context: DeviceWriteContext): Share {
-  const { history, refused = [] } = entry;
+  const { dropped, history } = entry;
   const rev = revisionWithChangesOf(entry, save.rev);
   if (history.includes(rev)) return 'all';
   const isForgotten = !history || generationOf(rev) <= lastForgottenGeneration(entry, save);
-  if (isForgotten && refused.every(({ path }) => path && !path.includes(rev))) return 'all';
+  if (isForgotten && !dropped?.some(([revision]) => revision === rev)) return 'all';
   return shareOfWritesIn(deviceEntryLiveLeaves(entry), writesOfSave(entry, save, context));
 }
 

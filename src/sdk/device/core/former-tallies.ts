@@ -1,6 +1,6 @@
 /**
- * Keeps the counters and sets of a deleted database from being added to a copy of their document, for pulled-batch.ts and
- * retry-refused.ts.
+ * Keeps the counters and sets of a deleted database from being added to a copy of their document, for pulled-batch.ts,
+ * retry-refused.ts and draft-saves.ts.
  *
  *     1-a {votes: 3} ── 2-b {votes: 10}        on the device, from the former database
  *     1-x {votes: 10}                          imported into the new one
@@ -26,6 +26,11 @@ import type { DeviceDocumentEntry, DeviceWriteContext } from './document-entry.t
 import { deviceHistoryReaderOf } from './history-reader.ts';
 
 const formerBase = 'former';
+
+/** The entry is not sent before a node has told whether it has a copy of the document. */
+export function flagAsFormer(entry: DeviceDocumentEntry): DeviceDocumentEntry {
+  return entry.history ? { ...entry, cut: entry.cut || 1, isStale: true, isFormer: true } : entry;
+}
 
 /** @param present the history of the document at the node. The entry stays as it is unless that has a first revision of its own */
 export function setFormerTalliesApart(

@@ -20,6 +20,7 @@
  * 2. A live leaf leaves an entry only for a descendant, into `refused`, or because the node has removed it on purpose.
  */
 
+import { revisionWithAncestors } from '../../../core/document/graph/ancestors.ts';
 import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
 import {
   buildRevisionGraph,
@@ -41,6 +42,7 @@ import {
   replaceDeviceEntryGraph,
   requeueLostRevisions,
 } from './document-entry.ts';
+import { droppedWith } from './dropped-edits.ts';
 import { lastStemmedGeneration } from './pulled-documents.ts';
 
 /** The entry with only the revisions that the node will get. `applyPulledDocument` then adds those that the node has. */
@@ -54,7 +56,7 @@ export function reconcileLostRevisions(
   const lacks = (revision: RevisionId) => !findRevisionGraphNode(theirs, revision) && generationOf(revision) > stemmed;
   const own: RevisionId[] = [];
   const refused = [...(entry.refused ?? [])];
-  let { isParty, keptApart } = entry;
+  let { dropped, isParty, keptApart } = entry;
   for (const leaf of ours.leaves) {
     const { deleted, revision: rev } = leaf;
     if (entry.unsent?.includes(rev) || !lacks(rev) || (removed?.includes(rev) ?? purged === 'yes')) continue;
@@ -70,6 +72,9 @@ export function reconcileLostRevisions(
     else if (deleted ? sides > 0 : !isDefaultRevision(rev)) {
       const history = encodeLeafHistory(ours, leaf);
       const base = (history.split(' ').slice(1) as RevisionId[]).find((each) => !lacks(each));
+      const lineage = revisionWithAncestors(ours, rev);
+      const lost = ours.nodes.filter(({ revision }) => lineage.has(revision) && lacks(revision));
+      dropped = droppedWith({ dropped }, lost);
       refused.push({
         rev,
         body: '{}',
@@ -88,7 +93,7 @@ export function reconcileLostRevisions(
   const graph = pathsOf(ours, new Set([...(entry.unsent?.filter(canBeSent) ?? []), ...own]), stemmed);
   // The person stops seeing these values. If they return, a save that was made without them must not replace them.
   const ownWrites = entry.ownWrites?.filter(([, { rev }]) => !lacks(rev) || findRevisionGraphNode(graph, rev));
-  const next = requeueLostRevisions({ ...entry, isParty, keptApart, ownWrites, refused }, own);
+  const next = requeueLostRevisions({ ...entry, dropped, isParty, keptApart, ownWrites, refused }, own);
   return history ? { ...next, history: formatRevisionHistory(graph.nodes) } : replaceDeviceEntryGraph(next, graph);
 }
 

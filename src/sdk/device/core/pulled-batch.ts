@@ -29,7 +29,7 @@ import {
   neverAcknowledgedRevisions,
   recordsFieldVersions,
 } from './document-entry.ts';
-import { setFormerTalliesApart } from './former-tallies.ts';
+import { flagAsFormer, setFormerTalliesApart } from './former-tallies.ts';
 import { reconcileLostRevisions } from './lost-revisions.ts';
 import {
   type DeviceReplicaChange,
@@ -159,11 +159,6 @@ function adaptToDatabase(
 function disownAcknowledgedRevisions(entry: DeviceDocumentEntry): DeviceDocumentEntry {
   const unsent = neverAcknowledgedRevisions(entry);
   return { ...entry, unsent, versions: entry.versions.map((each) => ({ ...each, isOwn: unsent?.includes(each.rev) })) };
-}
-
-/** The new database may have a copy of the document, to which its counters must not be added; see former-tallies.ts. */
-function flagAsFormer(entry: DeviceDocumentEntry): DeviceDocumentEntry {
-  return entry.history ? { ...entry, cut: entry.cut || 1, isStale: true, isFormer: true } : entry;
 }
 
 /** An unsent revision may equal an ancestor of a deletion that the feed leaves out. So the device asks by id before it pushes. */

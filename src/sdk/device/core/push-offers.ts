@@ -30,6 +30,7 @@ import {
   requeueLostRevisions,
   unsentRevisionsToPush,
 } from './document-entry.ts';
+import { droppedWith } from './dropped-edits.ts';
 
 export interface DocumentPushOfferRevision extends DeviceDocumentVersion, RevisionGraphNode {
   readonly path: RevisionPath;
@@ -138,10 +139,11 @@ export function discardUnsentRevisions(entry: DeviceDocumentEntry): DeviceDocume
   const own = new Set(entry.unsent);
   // A side that is no longer this device's own is not merged here again, which would only be refused again.
   const versions = entry.versions.map((version) => ({ ...version, isOwn: false }));
-  const rest = buildRevisionGraph(
-    parseRevisionHistory(entry.history).nodes.filter(({ revision }) => !own.has(revision)),
-  );
-  return replaceDeviceEntryGraph(flagDeviceEntryUnconfirmed({ ...entry, versions, isParty: undefined }), rest);
+  const { nodes } = parseRevisionHistory(entry.history);
+  const gone = nodes.filter(({ revision }) => own.has(revision));
+  const next = { ...entry, dropped: droppedWith(entry, gone), versions, isParty: undefined };
+  const rest = buildRevisionGraph(nodes.filter(({ revision }) => !own.has(revision)));
+  return replaceDeviceEntryGraph(flagDeviceEntryUnconfirmed(next), rest);
 }
 
 /**

@@ -24,9 +24,9 @@ import {
   findRevisionInDeviceEntry,
   liveLeavesKeyOf,
   replaceDeviceEntryGraph,
-  revisionsLimit,
   versionInDeviceEntry,
 } from './document-entry.ts';
+import { withRedone } from './dropped-edits.ts';
 import { applyDeviceEdit } from './edits.ts';
 import type { DocumentPushOffer } from './push-offers.ts';
 import { withReturnedValues } from './returned-values.ts';
@@ -113,10 +113,8 @@ function redoEdit(
     { parents: [side.rev], body, attachments: side.attachments },
     context,
   );
-  // A form has to find its saves, or it would count their votes again. Without runs, the id alone finds their counts in a tally.
+  // A form has to find its saves, or it would count their votes again.
   const made = applyDeviceEdit(entry, again, { ...context, ms: edit.ms ?? context.ms, runs: undefined });
-  const ids = new Set(edits.map(({ revision }) => revision));
-  const earlier = (entry.redone ?? []).map(([id, present]) => [id, ids.has(present) ? made.rev : present] as const);
-  const redone = [...[...ids].map((id) => [id, made.rev] as const), ...earlier].slice(0, revisionsLimit);
-  return { ...made.entry, redone };
+  const formers = edits.map(({ revision }) => revision);
+  return withRedone(made.entry, formers, made.rev);
 }

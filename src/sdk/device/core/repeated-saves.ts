@@ -14,6 +14,7 @@
  * The memory ends with the tab, like the document that the program holds.
  */
 
+import { generationOf } from '../../../core/document/graph/revision.ts';
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
 import { fieldNamesOfPath, listChangedPaths } from './changed-fields.ts';
@@ -24,8 +25,10 @@ import {
   findRevisionInDeviceEntry,
   presentRevisionOf,
   type RefusedDocumentVersion,
+  refusedVersionsOf,
 } from './document-entry.ts';
 import { applyDraftSaveToDeviceEntry, type DraftSave, type EarlierSave } from './draft-saves.ts';
+import { withDroppedAncestors } from './dropped-edits.ts';
 import { findRefusedEditWith, revisionWithChangesOf, shareOfSaveIn } from './earlier-saves.ts';
 import { canonicalDocumentBodyOf } from './edits.ts';
 import { fieldRuleAtPath, withFieldsOf } from './own-values.ts';
@@ -41,6 +44,8 @@ export interface SaveCall extends DraftSave {
 interface RememberedSave extends EarlierSave, Pick<SaveCall, 'shown' | 'wanted'> {
   /** Whether it has changed a counter. */
   readonly counts: boolean;
+  /** It has made no revision, so `version` is one that it has found. */
+  readonly isUnchanged: boolean;
   /** By path: the fields that were named by the last save that gave it another value than the one that was read. */
   readonly namedWith: ReadonlyMap<string, readonly string[]>;
   /** The paths that a refusal of `version` takes away. Undefined if it takes other edits away too. */
@@ -100,7 +105,7 @@ export function applySaveCall(
   const countersOf = ({ namedWith }: RememberedSave) => [...namedWith.keys()].filter(isCounter);
   const entry = vote && countersOf(vote.save).some(writes) ? withRefusedSave(rest, vote.save, vote.holder) : rest;
 
-  const earlier = saves.find(({ version }) => shareOfSaveIn(entry, version, context) === 'all');
+  const earlier = findLastStoredSave(entry, saves, context);
   const before = earlier?.wanted ?? first;
   // A later save lacks the votes that were refused at its time.
   const counted = saves.find(({ counts, version }) => counts && shareOfSaveIn(entry, version, context) !== 'none');
@@ -118,18 +123,34 @@ export function applySaveCall(
   const unsentPaths = pathsBefore && [...new Set([...pathsBefore, ...listChangedPaths(seen, wanted)])];
   const namedWith = new Map([...(latest?.namedWith ?? []), ...changed.map((path) => [path, named] as const)]);
   const counts = listChangedPaths(seen, wanted).some(isCounter);
-  const save = { counts, first, shown, wanted, version, namedWith, unsentPaths };
+  const isUnchanged = entry.history.includes(version.rev);
+  const save = { counts, first, isUnchanged, shown, wanted, version, namedWith, unsentPaths };
   return { ...saved, remembered: [save, ...savesToKeep(entry, saves, context)] };
 }
 
-/** A node may take one save and refuse the next. So those stay that have counted, and the latest that a node has. */
+/** A retry may have stored an older save on top of the version that a later one has left unchanged. */
+function findLastStoredSave(entry: DeviceDocumentEntry, saves: readonly RememberedSave[], context: DeviceWriteContext) {
+  const isStored = ({ version }: RememberedSave) => shareOfSaveIn(entry, version, context) === 'all';
+  const generationOfSave = ({ version }: RememberedSave) => generationOf(revisionWithChangesOf(entry, version.rev));
+  const last = saves.find(isStored);
+  if (!last?.isUnchanged) return last;
+  return saves.find((each) => generationOfSave(each) > generationOfSave(last) && isStored(each)) ?? last;
+}
+
+/**
+ * A node may take one save and refuse the next. So the latest that a node has stays, beside those that have counted and those that a
+ * retry may bring back.
+ */
 function savesToKeep(entry: DeviceDocumentEntry, saves: readonly RememberedSave[], context: DeviceWriteContext) {
   const isSent = ({ version }: RememberedSave) => !entry.unsent?.includes(revisionWithChangesOf(entry, version.rev));
-  const taken = saves.find(
-    (each) => entry.history && isSent(each) && shareOfSaveIn(entry, each.version, context) === 'all',
-  );
+  const taken = entry.history && findLastStoredSave(entry, saves.filter(isSent), context);
   const counting = saves.filter(({ counts }) => counts).slice(0, countingSavesMax);
-  return saves.filter((each) => each === taken || counting.includes(each));
+  const refused = new Set(refusedVersionsOf(entry).map(({ rev }) => rev));
+  const retriable = withDroppedAncestors(entry, (revision) => refused.has(revision));
+  return saves.filter(
+    (each) =>
+      each === taken || counting.includes(each) || retriable.has(revisionWithChangesOf(entry, each.version.rev)),
+  );
 }
 
 function differsFromPresent(

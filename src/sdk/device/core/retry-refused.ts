@@ -27,6 +27,7 @@ import {
   type RefusedDocumentVersion,
   refusedVersionsOf,
 } from './document-entry.ts';
+import { withRedone } from './dropped-edits.ts';
 import { applyDeviceEdit, type DeviceEditResult, parentRevisionsForEdit } from './edits.ts';
 import { setFormerTalliesApart } from './former-tallies.ts';
 import { isShared } from './own-values.ts';
@@ -79,7 +80,10 @@ function redoRefusedEdit(
   const edit = deletedEdit && redoRefusedEdit(entry, deletedEdit, context);
   if (edit) return applyDeviceEdit(edit.entry, { ...refused, parents: [edit.rev] }, context);
   const parents = parentsOfRetry(entry, base);
-  if (!path || parents[0] !== base) return applyDeviceEdit(entry, { ...refused, parents }, context);
+  if (!path || parents[0] !== base) {
+    const made = applyDeviceEdit(entry, { ...refused, parents }, { ...context, runs: undefined });
+    return { ...made, entry: withRedone(made.entry, [rev], made.rev) };
+  }
   const own = new Set(path.map((each) => writeIdOfRevision(each, context.digest)));
   const vector = decodeFieldVersions(refused.marks ?? '') ?? emptyVersionVector;
   const written = listFieldsWrittenBy(own, writableFieldsOf(refused), vector, '');

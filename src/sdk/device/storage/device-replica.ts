@@ -203,7 +203,7 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
 
   /** @param told by a node, if the replica has not stored it yet */
   writeContext(told: Partial<DeviceSyncMetadata> = this.pages.facts): DeviceWriteContext & TextRuleSource {
-    const { clockOffsetMs = 0, fields, isTimed, takesKeys } = told;
+    const { clockOffsetMs = 0, comparison, fields, isTimed, takesKeys } = told;
     const { author, isOutOfTouch, resolver = told.rule, tab, upgradedBodyOf, user } = this.options;
     const rule = resolver === 'text' ? this.#textRule : resolver;
     return {
@@ -216,6 +216,7 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
       },
       rules: fields,
       isOutOfTouch: isOutOfTouch?.(),
+      wasCompared: Boolean(comparison),
       timeOf: ({ isOwn, madeMs, ms }) => madeMs ?? (isOwn ? ms && ms + clockOffsetMs : undefined),
       deleted: this.pages.deleted,
       upgradedBodyOf,
