@@ -30,17 +30,15 @@ it.each(seeds)('a counter has each step once in story %i', async (seed) => {
     patch: (change) => remote.patch('a', change),
   });
   const { story } = voter;
-  const validate = (body: string) =>
-    remote.update('_design/rules', () => ({ validate_doc_update: `function () {${body}}` }) as never);
 
   for (let round = 0; round < 4; round++) {
     const isRefused = random.chance(0.5);
     await hold(async () => {
       await voter.actSome();
-      if (isRefused) await validate("throw { forbidden: 'locked' };");
+      if (isRefused) await world.validateBy("throw { forbidden: 'locked' };", name);
     });
     await cards.synced();
-    await validate('');
+    await world.validateBy('', name);
     story.push(isRefused ? 'refused' : 'synced');
     if (!isRefused || !random.chance(0.3)) continue;
     story.push('retried', cards.sync.refused.length);

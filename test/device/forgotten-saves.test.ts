@@ -37,14 +37,12 @@ async function openForm(settings: Settings) {
   const { hold, notes } = world.phone('notes', { selector });
   const cards = notes as unknown as DeviceDatabase<Card>;
   const seen = (await cards.get('a'))!;
-  const validate = (body: string) =>
-    remote.update('_design/rules', () => ({ validate_doc_update: `function () {${body}}` }) as never);
   async function refuse(work: () => Promise<unknown>) {
-    await validate("throw { forbidden: 'locked' };");
+    await world.validateBy("throw { forbidden: 'locked' };");
     await work();
     await expect.poll(() => cards.sync.refused, { interval: 2 }).toHaveLength(1);
     await cards.synced();
-    await validate('');
+    await world.validateBy('');
     return cards.sync.refused[0]!;
   }
   const save = (fields = edited) => cards.save(seen, fields);
@@ -65,7 +63,7 @@ async function openForm(settings: Settings) {
       await cards.retry(again);
     },
     'continued elsewhere': async () => {
-      const saving = validate("throw { forbidden: 'locked' };").then(() => save());
+      const saving = world.validateBy("throw { forbidden: 'locked' };").then(() => save());
       await refuse(() => saving);
       await cards.save(await saving, { theirs: -1 });
     },
@@ -95,7 +93,7 @@ async function openForm(settings: Settings) {
     });
     await expect.poll(async () => (await cards.get('a'))?._rev, { interval: 2 }).toBe(isArchived ? undefined : _rev);
   }
-  return { cards, firstSaves, goOn, hold, save, validate, world };
+  return { cards, firstSaves, goOn, hold, save, world };
 }
 
 describe.for(ways)('under %j', (settings) => {
@@ -117,7 +115,7 @@ describe.for(ways)('under %j', (settings) => {
   it.for(Array.from({ length: sizeOfRun(20, 200) }, (_, at) => 80 + at))(
     'stores the last save of story %i',
     async (seed) => {
-      const { cards, goOn, hold, save, validate, world } = await openForm(settings);
+      const { cards, goOn, hold, save, world } = await openForm(settings);
       const [random, story] = [new SeededRandom(seed), [] as unknown[]];
       async function saveAny() {
         const fields = random.pick([edited, edited, takenBack, takenBack, { title: 'C', votes: 3 }]);
@@ -131,8 +129,8 @@ describe.for(ways)('under %j', (settings) => {
         saveAndEdit: () =>
           hold(() => saveAny().then(() => cards.update('a', (now) => ({ ...now!, theirs: story.length })))),
         discard: () => hold(() => saveAny().then(() => cards.discard('a'))),
-        lock: () => validate("throw { forbidden: 'locked' };"),
-        unlock: () => validate(''),
+        lock: () => world.validateBy("throw { forbidden: 'locked' };"),
+        unlock: () => world.validateBy(''),
         retry: () => Promise.all(cards.sync.refused.map((each) => cards.retry(each))),
         dismiss: () => Promise.all(cards.sync.refused.map((each) => cards.dismiss(each))),
       };

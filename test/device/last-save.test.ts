@@ -162,15 +162,13 @@ it.for([{}, counted])('remembers a save that the history has forgotten, under %j
 
 describe.for(['before', 'after'])('a refused vote counts once if its form saves it again %s the retry', (order) => {
   async function openForm() {
-    const { arrival, cards, hold, read, remote } = await openCards(counted);
+    const { arrival, cards, hold, read, remote, world } = await openCards(counted);
     const seen = await read('a');
-    const validate = (body: string) =>
-      remote.update('_design/rules', () => ({ validate_doc_update: `function () {${body}}` }) as never);
     const editAtNode = async (fields: Fields) => (await remote.update('a', (now) => ({ ...now!, ...fields })))!._rev;
     async function expectOneVoteAfter(work: () => Promise<unknown>) {
-      await hold(() => work().then(() => validate("throw { forbidden: 'locked' };")));
+      await hold(() => work().then(() => world.validateBy("throw { forbidden: 'locked' };")));
       await cards.synced();
-      await validate('');
+      await world.validateBy('');
       const steps = [
         () => cards.save(seen, { votes: 2 }),
         () => Promise.all(cards.sync.refused.map((each) => cards.retry(each))),

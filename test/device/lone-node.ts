@@ -32,6 +32,12 @@ export class LoneNode {
     return leaves.flatMap(({ ok }) => (ok._deleted ? [] : [ok]));
   }
 
+  /** Gives a database a validation function with this body, in place of the one before. */
+  async validateBy(body: string, database = 'notes'): Promise<void> {
+    const rules = { validate_doc_update: `function () {${body}}` };
+    await this.client.database<typeof rules>(database).update('_design/rules', () => rules);
+  }
+
   /** `line.fetch` stands between the device and the node. Each chunk on the waiting connection waits for `line.news`. */
   phone(name: string, options: DatabaseOptions<Note> & DeviceOptions = {}) {
     const line: { fetch: Fetch; news?: () => unknown } = { fetch: this.fetch };

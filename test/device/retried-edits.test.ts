@@ -15,8 +15,7 @@ const moving =
 async function lockedBoard(settings: Settings) {
   const board = await world.board(settings, { col: 'todo' });
   const ann = await world.person(board.name);
-  const validate = (body: string) =>
-    board.remote.update('_design/rules', () => ({ validate_doc_update: `function () {${body}}` }) as never);
+  const validate = (body: string) => world.validateBy(body, board.name);
   async function retry(): Promise<void> {
     const refused = await ann.sync();
     expect(refused).toHaveLength(1);
