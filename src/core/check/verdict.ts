@@ -1,0 +1,174 @@
+/**
+ * Decides whether the copies of a document differ or only lag, and which of them are odd. `tercet check` reads each replica three times.
+ * Between the readings, each replica catches up with all others:
+ *
+ *     read │ catch up │ read │ catch up │ read
+ *
+ * 1. A leaf that one replica has in all three readings is a leaf of every healthy replica in the second one. The first catch-up
+ *    has brought it there. If something had ended it there, the second catch-up would have brought that back. So lag is never
+ *    a difference, and a document that people write all the time is judged too.
+ * 2. Proof comes before votes: a history that has ended the leaf, or bytes from which the revision's id follows.
+ * 3. The replicas of one log have one vote together, because they have copied each other's mistakes.
+ * 4. A leaf that nobody has ended may be the only copy of a write. Only the majority of its own log can say that it is wrong.
+ */
+
+import type { HlcStamp } from '../document/hlc-stamp.ts';
+import type { LeafDigest } from './replica-digests.ts';
+
+export interface InspectedLeaf extends LeafDigest {
+  /** The revision's id follows from these bytes. Many ids also cover a key that is not stored, so false proves nothing. */
+  readonly isProven: boolean;
+  readonly hasAttachments: boolean;
+  /** Tells a purged revision from one with the same id that was written again. */
+  readonly stamp?: HlcStamp | undefined;
+}
+
+/** One replica's copy of a document, at one moment. */
+export interface InspectedCopy {
+  readonly leaves: readonly InspectedLeaf[];
+  /** Those leaves of other replicas that this one knows as replaced, deleted or purged. */
+  readonly ended: readonly string[];
+  /** False only if the replica has never had the document. */
+  readonly mayHaveForgotten: boolean;
+}
+
+export interface ReplicaReadings {
+  readonly node: string;
+  /** The same for the replicas of one log. */
+  readonly group: string;
+  readonly readings: readonly [InspectedCopy, InspectedCopy, InspectedCopy];
+}
+
+/**
+ * `outdated`: another replica has replaced the leaf. `returned`: it has deleted or purged the document. `changed`: the leaf has other bytes.
+ * `lacking`: the replica lacks the leaf. `extra`: others know nothing of the leaf.
+ */
+export type CopyFault = 'unreadable' | 'outdated' | 'returned' | 'changed' | 'lacking' | 'extra';
+
+export interface OddLeaf {
+  readonly node: string;
+  readonly revision: string;
+  readonly fault: CopyFault;
+}
+
+export interface DocumentVerdict {
+  readonly odd: readonly OddLeaf[];
+  /** The nodes whose copy is right. Empty when the evidence does not tell. */
+  readonly right: readonly string[];
+}
+
+/** A replica that has gained or lost the leaf between two readings is in neither list. */
+interface LeafDispute {
+  readonly revision: string;
+  readonly replicas: readonly ReplicaReadings[];
+  readonly holders: ReadonlyMap<ReplicaReadings, InspectedLeaf>;
+  readonly lacking: readonly ReplicaReadings[];
+}
+
+interface Finding {
+  readonly odd: readonly OddLeaf[];
+  readonly isCertain: boolean;
+}
+
+/**
+ * Undefined: the copies are equal, or only lag.
+ * @param hasCaughtUp false if the replicas did not catch up between the readings. Only the bytes of their leaves are judged then.
+ */
+export function judgeDocumentCopies(
+  replicas: readonly ReplicaReadings[],
+  { hasCaughtUp }: { readonly hasCaughtUp: boolean },
+): DocumentVerdict | undefined {
+  const revisions = new Set(replicas.flatMap(({ readings }) => readings[0].leaves.map(({ revision }) => revision)));
+  const all = [...revisions].map((revision) => disputeOf(revision, replicas));
+  const disputed = all.filter(({ holders, lacking }) => hasCaughtUp && holders.size > 0 && lacking.length > 0);
+  const proven = [...all.flatMap(judgeBytes), ...disputed.flatMap(judgeEnded)];
+  const behind = new Set(
+    proven.flatMap(({ odd }) => odd.flatMap(({ fault, node }) => (fault === 'changed' ? [] : node))),
+  );
+  const unended = disputed.filter((each) => enderOf(each) === undefined);
+  const findings = [
+    ...proven,
+    ...unended.filter(({ lacking }) => lacking.some(({ node }) => !behind.has(node))).map(judgeUnended),
+  ];
+  const odd = findings.flatMap((finding) => finding.odd);
+  if (odd.length === 0) return undefined;
+  const others = replicas.map(({ node }) => node).filter((node) => odd.every((leaf) => leaf.node !== node));
+  return { odd, right: findings.every(({ isCertain }) => isCertain) ? others : [] };
+}
+
+function disputeOf(revision: string, replicas: readonly ReplicaReadings[]): LeafDispute {
+  const holders = new Map<ReplicaReadings, InspectedLeaf>();
+  const lacking: ReplicaReadings[] = [];
+  for (const replica of replicas) {
+    const seen = replica.readings.map(({ leaves }) => leaves.find((leaf) => leaf.revision === revision));
+    if (seen.every((leaf) => leaf === undefined)) lacking.push(replica);
+    else if (seen.every((leaf) => isSameLeaf(leaf, seen[0]))) holders.set(replica, seen[0]!);
+  }
+  return { revision, replicas, holders, lacking };
+}
+
+function isSameLeaf(one: InspectedLeaf | undefined, other: InspectedLeaf | undefined): boolean {
+  return one?.digest === other?.digest && one?.stamp?.ms === other?.stamp?.ms;
+}
+
+function judgeBytes(dispute: LeafDispute): readonly Finding[] {
+  const { holders } = dispute;
+  const holding = (test: (digest: string | null) => boolean) =>
+    [...holders].flatMap(([replica, { digest }]) => (test(digest) ? replica : []));
+  const unreadable = finding(
+    dispute,
+    'unreadable',
+    holding((digest) => digest === null),
+  );
+  const readable = [...holders.values()].filter(({ digest }) => digest !== null);
+  if (readable.every(({ digest }) => digest === readable[0]!.digest)) return [unreadable];
+  const right =
+    readable.find(({ isProven }) => isProven)?.digest ??
+    majorityOf(votesOfGroups(dispute, (replica) => holders.get(replica)?.digest ?? undefined));
+  const changed = holding((digest) => digest !== null && digest !== right);
+  return [unreadable, finding(dispute, 'changed', changed, right !== undefined)];
+}
+
+function enderOf({ lacking, revision }: LeafDispute): InspectedCopy | undefined {
+  return lacking.map(({ readings }) => readings[1]).find(({ ended }) => ended.includes(revision));
+}
+
+function judgeEnded(dispute: LeafDispute): readonly Finding[] {
+  const ender = enderOf(dispute);
+  return ender === undefined
+    ? []
+    : [finding(dispute, ender.leaves.length > 0 ? 'outdated' : 'returned', dispute.holders.keys())];
+}
+
+function judgeUnended(dispute: LeafDispute): Finding {
+  const { holders, lacking } = dispute;
+  const votes = votesOfGroups(
+    dispute,
+    (replica) => holders.has(replica) || (lacking.includes(replica) ? false : undefined),
+  );
+  const cannotHaveEnded = lacking.every(({ readings }) => !readings[1].mayHaveForgotten);
+  if (majorityOf(votes) === true || (votes.includes(true) && cannotHaveEnded))
+    return finding(dispute, 'lacking', lacking);
+  // A repair keeps the body of an odd leaf, but not the contents of its attachments.
+  const isOutvoted =
+    votes.every((vote) => vote === false) && ![...holders.values()].some((leaf) => leaf.hasAttachments);
+  return finding(dispute, 'extra', holders.keys(), isOutvoted);
+}
+
+function finding(
+  { revision }: LeafDispute,
+  fault: CopyFault,
+  odd: Iterable<ReplicaReadings>,
+  isCertain = true,
+): Finding {
+  return { odd: Array.from(odd, ({ node }) => ({ node, revision, fault })), isCertain };
+}
+
+function votesOfGroups<Vote>({ replicas }: LeafDispute, voteOf: (replica: ReplicaReadings) => Vote | undefined) {
+  const groups = new Set(replicas.map(({ group }) => group));
+  return Array.from(groups, (group) => majorityOf(replicas.filter((each) => each.group === group).map(voteOf)));
+}
+
+function majorityOf<Vote>(votes: readonly (Vote | undefined)[]): Vote | undefined {
+  return votes.find((vote) => 2 * votes.filter((other) => other === vote).length > votes.length);
+}
