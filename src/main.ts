@@ -12,6 +12,7 @@ const help = `usage: tercet COMMAND [flags]
   serve      Run one node.
   dev        Run three nodes with sample data on this machine, and things to try.
   status     Show who leads a running cluster, and how far the others are.
+  check      Compare the documents of all replicas, and repair an odd copy.
   promote    Make a node the leader.
   switch     Give a live database another strategy of replication.
   node       Show the members of a running cluster; add, promote, remove and replace them.
@@ -33,6 +34,7 @@ const commands = {
   serve: async () => (await import('./tools/cli/serve.ts')).runServeCommand,
   dev: async () => (await import('./tools/cli/dev.ts')).runDevCommand,
   status: async () => (await import('./tools/cli/status.ts')).runStatusCommand,
+  check: async () => (await import('./tools/cli/check.ts')).runCheckCommand,
   promote: async () => (await import('./tools/cli/promote.ts')).runPromoteLeaderCommand,
   switch: async () => (await import('./tools/cli/switch.ts')).runSwitchStrategyCommand,
   node: async () => (await import('./tools/cli/node.ts')).runClusterMembershipCommand,

@@ -86,6 +86,7 @@ import { createNodeHttpApp } from './server/wiring/http.ts';
 import { createMultiLeaderLinks } from './server/wiring/multi-leader-links.ts';
 import { openPeerNetwork, warnOfUnencryptedPeers } from './server/wiring/peer-network.ts';
 import { openReadinessAndDbDropGuards } from './server/wiring/readiness-guards.ts';
+import { addReplicaCheck } from './server/wiring/replica-check.ts';
 import { createDatabaseSharing } from './server/wiring/sharing.ts';
 import { addStrategySwitchCopier } from './server/wiring/switch-copying.ts';
 import { DocumentRepairTask } from './storage/database/repair/document-repair.ts';
@@ -306,6 +307,16 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
       },
     }),
   );
+  const replicaCheck = addReplicaCheck(parts, {
+    ...base,
+    cluster,
+    clusterLog,
+    region,
+    leaderless,
+    strategies,
+    copyProgress,
+    readiness,
+  });
 
   // Services for clients.
   const users = () => (databases.has('_users') ? databases.get('_users') : undefined);
@@ -379,6 +390,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
         bucketMaintenance,
         bucket,
         backupCatchUp,
+        replicaCheck,
         templateUpdates,
       },
     },

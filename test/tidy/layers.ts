@@ -74,6 +74,7 @@ const layersByWing: Readonly<Record<Wing, Readonly<Record<string, readonly strin
     'multi-leader/links': ['multi-leader/core', 'multi-leader/stream', 'replicator/core', 'replicator'],
     'multi-leader': ['services', 'peers', 'replicator', 'multi-leader/links', 'multi-leader/stream'],
     'cluster/readiness': ['services', 'peers', 'log/group', 'cluster'],
+    check: ['services', 'peers', 'log/catalog', 'cluster', 'cluster/readiness'],
     'cluster/switching': [
       'services',
       'peers',

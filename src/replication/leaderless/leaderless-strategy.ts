@@ -149,10 +149,8 @@ export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrate
     return { reader, from, isAgreed, n, r };
   }
 
-  readonly copies: RepairCopyFetcher = async ({ name }, damaged) => {
-    const ids = damaged.map(({ id }) => id);
-    return fetchRepairCopiesFromOwners(this.#requireOpen(this.#parts), this.#setOf(name), ids);
-  };
+  readonly copies: RepairCopyFetcher = async ({ name }, ids, _, from) =>
+    fetchRepairCopiesFromOwners(this.#requireOpen(this.#parts), this.#setOf(name), ids, from);
 
   fetchMissing({ name }: Database, missing: ReadonlyMap<string, readonly string[]>): Promise<void> {
     return this.#requireOpen(this.#parts).applier.catchUp(this.#setOf(name), [...missing.keys()]);

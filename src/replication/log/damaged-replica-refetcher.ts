@@ -10,6 +10,7 @@
  * Left out: multi-leader and leaderless databases, because each of their replicas may have revisions that no other has.
  */
 
+import { failure } from '../../core/errors/errors.ts';
 import { BackgroundTask } from '../../core/runtime/background-task.ts';
 import type { Logger } from '../../core/runtime/logger.ts';
 import type { Clock } from '../../core/runtime/ports.ts';
@@ -34,6 +35,8 @@ export interface DamagedReplicaRefetcherContext {
 }
 
 const checkIntervalMs = 1_000;
+/** An operator waits for the outcome, and entries wait during each attempt. */
+const refetchAttemptsMax = 4;
 /** The pause before each attempt to get past an entry. Together they outlast an election, and a member that applies slowly. */
 const replacementPausesMs = [0, 250, 500, 1_000, 2_000, 4_000];
 
@@ -74,6 +77,19 @@ export class DamagedReplicaRefetcher extends BackgroundTask {
       if (catalog.log.index >= through) return true;
     }
     return false;
+  }
+
+  /** Fetches a database whose copy here is odd, although every checksum fits. @throws TercetError `service_unavailable` */
+  async refetch(name: string, from: string): Promise<void> {
+    const { catalog, databases, fetcher, group } = this.#context;
+    const replica = databases.get(name);
+    const damaged = [...catalog.loggedNames()].flatMap(([reference, each]) => (each === name ? reference : []));
+    if (group().status().role === 'leader') await group().transferLeadership(undefined);
+    const { applied, role } = group().status();
+    if (role === 'leader') throw failure('service_unavailable', 'It leads, and no other node has taken over.');
+    fetcher.need({ from, atLeast: applied, scope: 'changes', damaged, attemptsMax: refetchAttemptsMax });
+    await fetcher.idle();
+    if (!replica.isRetired) throw failure('service_unavailable', `It could not fetch the database from ${from}.`);
   }
 
   async #repair(): Promise<void> {

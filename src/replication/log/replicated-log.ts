@@ -81,6 +81,7 @@ interface Opened {
   readonly group: RaftGroup;
   readonly snapshotServer: SnapshotServer;
   readonly forwarder: DocumentEditForwarder;
+  readonly repair: DamagedReplicaRefetcher;
   readonly close: () => Promise<void>;
 }
 
@@ -126,6 +127,11 @@ export class RaftLogSubsystem {
   readonly forward: DocumentEditForwarder['forward'] = (edits, options) =>
     this.#opened?.forwarder.forward(edits, options) ?? Promise.reject(failure('not_leader'));
 
+  /** See {@link DamagedReplicaRefetcher.refetch}. */
+  readonly refetch: DamagedReplicaRefetcher['refetch'] = (name, from) =>
+    this.#opened?.repair.refetch(name, from) ??
+    Promise.reject(failure('service_unavailable', logs[this.#name].whileClosed));
+
   async open(options: RaftLogSubsystemOpenOptions): Promise<RaftGroup> {
     const context = this.#context;
     const { databases, groups, log, transport } = context;
@@ -162,7 +168,7 @@ export class RaftLogSubsystem {
       unregister();
       await snapshotServer.close();
     };
-    this.#opened = { group, snapshotServer, forwarder, close };
+    this.#opened = { group, snapshotServer, forwarder, repair, close };
     // Only a leader resolves conflicts. Without this, those that it finds would wait for the next write.
     const resolveIfLeading = () => this.commands.isLeading && databases.resolveConflicts();
     group.onChange(resolveIfLeading);

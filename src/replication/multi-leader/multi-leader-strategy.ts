@@ -47,15 +47,14 @@ export class MultiLeaderStrategy implements ReplicationStrategy {
     this.#context = context;
   }
 
-  /** Asks all peers, because each may have leaves that no other has. */
-  readonly copies: RepairCopyFetcher = async (replica, damaged, stopped) => {
+  /** By default it asks all peers, because each may have leaves that no other has. */
+  readonly copies: RepairCopyFetcher = async (replica, ids, stopped, from) => {
     const { clock, copied, peers, transport } = this.#context;
     const revisions = new Map<string, ReplicatedRevision[]>();
     const silent: string[] = [];
     const database = copied.identityOf(replica.name);
     if (database === undefined) return { revisions, silent, forgotten: new Map() };
-    const ids = damaged.map(({ id }) => id);
-    for (const peer of peers()) {
+    for (const peer of from ?? peers()) {
       await withTimeoutSignal(clock, copiesMsMax, async (overdue) => {
         const signal = AbortSignal.any([stopped, overdue]);
         const source = new MultiLeaderStreamClient(transport, peer, signal, copiesMsMax);

@@ -10,6 +10,7 @@
  * has to be optional. JSON turns NaN, Infinity and an `undefined` in an array into null, which only a nullable shape accepts.
  */
 
+import { failure } from '../../core/errors/errors.ts';
 import { MalformedMessageError } from './peer-frames.ts';
 
 export interface MessageCodec<Value> {
@@ -61,6 +62,12 @@ function shapeOf<Value>(findMismatch: AnyShape['findMismatch']): JsonShape<Value
       throw new MalformedMessageError(`body${findMismatch(value)}`);
     },
   };
+}
+
+/** For the body of an admin's request. @throws TercetError `bad_request` */
+export function requireBodyShape<Value>(shape: JsonShape<Value>, body: unknown): Value {
+  if (shape.fits(body)) return body;
+  throw failure('bad_request', `body${shape.findMismatch(body)}.`);
 }
 
 function parse(bytes: Uint8Array): unknown {

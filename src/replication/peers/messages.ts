@@ -118,6 +118,8 @@ export const peerMessageRegistry = {
   stemmedLeaves: { kind: 94, form: 'request', body: 'json', by: 'cluster/outgrown-leaves.ts' },
   /** Asks for the live leaves of documents, before a replica forgets which revisions it has stemmed. */
   liveLeaves: { kind: 95, form: 'request', body: 'json', by: 'cluster/outgrown-leaves.ts' },
+  /** Asks a replica for digests of its documents, to catch up, or to repair itself. */
+  replicaCheck: { kind: 96, form: 'request', body: 'json', by: 'check/replica-checker.ts' },
 
   /** A task of `tercet attachments` for one member. */
   bucketTask: { kind: 101, form: 'request', body: 'json', by: 'bucket/maintenance/bucket-maintenance.ts' },

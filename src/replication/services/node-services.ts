@@ -25,6 +25,7 @@ import type { LeaderlessServices } from './leaderless-services.ts';
 import type { LiveEditingService, LiveEditorTokenService } from './live-editing.ts';
 import type { ClusterMonitoringService, WriteTraceService } from './monitoring.ts';
 import type { ReadinessService, StartupCatchUpService } from './readiness.ts';
+import type { ReplicaCheckService } from './replica-check.ts';
 import type { SessionConsistencyService, SignOutService } from './sessions.ts';
 import type { DatabaseSharingServices } from './sharing.ts';
 import type { ReplicationStrategies } from './strategy.ts';
@@ -492,6 +493,7 @@ export interface NodeServices {
   readonly signOuts?: SignOutService;
   readonly switches?: StrategySwitchServices;
   readonly strategies?: ReplicationStrategies;
+  readonly replicaCheck?: ReplicaCheckService;
   readonly backupCatchUp?: BackupCatchUpService;
   /** Absent in a node without peers. */
   readonly roamingClients?: CrossNodeClientService;

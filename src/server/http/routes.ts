@@ -45,6 +45,13 @@ import { handleChangeNodeConfig, handleGetNodeInfo } from './endpoints/node-info
 import { handleLivenessProbe, handleReadinessProbe } from './endpoints/probes.ts';
 import { handleDecideQuarantinedRevs, handleListQuarantinedRevs } from './endpoints/quarantine.ts';
 import {
+  handleCheckStep,
+  handleGetCheckRecord,
+  handleReadOddLeaf,
+  handleRecordCheckOutcome,
+  handleRepairReplica,
+} from './endpoints/replica-check.ts';
+import {
   handleActiveTasks,
   handleReplicate,
   handleReplicationDryRun,
@@ -193,6 +200,15 @@ export const httpRoutes: HttpRouteTable = {
         targets: { GET: handleListBackupTargets, POST: handleReportBackupPoint, DELETE: handleForgetBackupTarget },
       }),
     ],
+    [
+      '_check',
+      serverWithSubpaths('admin', {
+        '': { GET: handleGetCheckRecord, POST: handleRecordCheckOutcome },
+        step: { POST: handleCheckStep },
+        leaf: { POST: handleReadOddLeaf },
+        repair: { POST: handleRepairReplica },
+      }),
+    ],
     ['_attachments', server('admin', { GET: handleBucketMaintenance, POST: handleBucketMaintenance })],
     ['_replicate', server('admin', { POST: handleReplicate })],
     ['_scheduler', server('admin', { GET: handleReplicationScheduler, POST: handleReplicationDryRun })],
@@ -271,6 +287,7 @@ export const httpRoutes: HttpRouteTable = {
   ]),
   open: new Set([
     '_backup',
+    '_check',
     '_attachments',
     '_scheduler',
     '_node',

@@ -2,6 +2,7 @@
 
 import { failure, toUnknownOutcomeError } from '../../../src/core/errors/errors.ts';
 import { AuditTrail } from '../../../src/core/runtime/audit-trail.ts';
+import { PullFromPeersProgress } from '../../../src/replication/cluster/copy-progress-tracker.ts';
 import { StrategySwitchManager } from '../../../src/replication/cluster/switching/switch-manager.ts';
 import { ReplicationScheduler } from '../../../src/replication/replicator/scheduler.ts';
 import { ReplicationWriteFailureCollector } from '../../../src/replication/replicator/write-result-collector.ts';
@@ -42,6 +43,7 @@ const plans = {
   lastWriteWins: `157 ${edits}`,
   validated: `54 cut:4+0 ${repeated('write', 12, 50)}`,
   threeNodes: `147 ${edits} delete:1+2500`,
+  checks: `147 cut:4+0 ${repeated('write', 6, 50)} ${repeated('check', 6, 500)}`,
   readers: `28 query:1+0 poll-feed:1+0 ${edits}`,
   device: `28 type-title:1+0 ${edits}`,
   tabs: '28 two-tabs:1+0 two-tabs:2+2500',
@@ -177,6 +179,13 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
         const live = revisions.filter(({ deleted }) => !deleted);
         return real(live, options);
       }),
+    },
+  ],
+  'lag is no difference': [
+    {
+      name: 'check-waits-for-no-copy',
+      plan: plans.checks,
+      plant: replacing(PullFromPeersProgress, 'catchUpWith', async () => []),
     },
   ],
   'synced clients agree': [

@@ -6,7 +6,7 @@ import type { Logger } from '../../../src/core/runtime/logger.ts';
 import { type NodeOptions, openNode, type TercetNode } from '../../../src/node.ts';
 import { withNodePlatform } from '../../../src/server/wiring/host-machine.ts';
 import { bytesWrittenByOperations } from '../../../src/storage/database/storage/storage-usage.ts';
-import type { KeyValueStore, StoreEntry } from '../../../src/storage/store/store.ts';
+import type { KeyValueStore, StoreEntry, StoreOperation } from '../../../src/storage/store/store.ts';
 import { clocksDifferMsMax } from '../model/documents.ts';
 import type { Bucket } from './bucket.ts';
 import { type Disk, LevelDbDisk, MemoryDisk } from './disks.ts';
@@ -76,6 +76,11 @@ export class Host {
   /** Every key and value of the store, as of this moment. */
   records(): Promise<readonly StoreEntry[]> {
     return this.#disk.records();
+  }
+
+  /** Changes records behind the back of the node, with valid checksums. */
+  async tamper(operations: readonly StoreOperation[]): Promise<void> {
+    await (await this.#disk.open()).commit(operations);
   }
 
   async start(options: Omit<NodeOptions, 'dataDirectory'>): Promise<void> {

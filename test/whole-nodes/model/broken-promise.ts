@@ -10,6 +10,7 @@ export const laws = [
   'validation holds',
   'transactions are whole',
   'replicas agree',
+  'lag is no difference',
   'synced clients agree',
   'a replication copies or names each document',
   'a replication ends with its document',

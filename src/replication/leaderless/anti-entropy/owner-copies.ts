@@ -15,16 +15,17 @@ export interface OwnerRepairFetchContext {
 
 const documentsPerRequest = 32;
 
-/** Asks every owner, since each may have leaves that no other has. */
+/** By default it asks every owner, since each may have leaves that no other has. */
 export async function fetchRepairCopiesFromOwners(
   context: OwnerRepairFetchContext,
   set: LeaderlessReplicaSet,
   ids: readonly string[],
+  from = set.owners,
 ): Promise<PeerDocumentCopies> {
   const revisions = new Map<string, readonly ReplicatedRevision[]>();
   const graves = new Map<string, ReplicaDocumentLeaves['grave']>();
   const silent: string[] = [];
-  for (const node of set.owners.filter((owner) => owner !== context.self)) {
+  for (const node of from.filter((owner) => owner !== context.self)) {
     const documents = await fetchDocumentsFrom(context, node, set, ids);
     if (documents === undefined) silent.push(node);
     for (const [at, each] of (documents ?? []).entries()) {

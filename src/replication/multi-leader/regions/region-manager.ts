@@ -298,6 +298,11 @@ export class RegionManager implements RegionServices {
     }
   }
 
+  /** Fetches a database of the region anew from another member. @throws TercetError */
+  refetch(name: string, from: string): Promise<void> {
+    return this.#replicated.refetch(name, from);
+  }
+
   /** The name of the link through which this node has the changes of another one. */
   sourceOf(node: string): string {
     const { group, region } = this.others().get(node) ?? {};

@@ -382,10 +382,8 @@ describe.each([
       peers: () => ['n1'],
       copyAll: async () => [],
     });
-  const copiesOf = (replica: Database, ids: readonly string[]) => {
-    const damaged = ids.map((id) => ({ id, leaves: undefined, isEntirelyLost: true, isGivenUp: false }));
-    return strategy().copies(replica, damaged, new AbortController().signal);
-  };
+  const copiesOf = (replica: Database, ids: readonly string[]) =>
+    strategy().copies(replica, ids, new AbortController().signal);
 
   test('a roaming client gets the revisions that it names, and no others', async () => {
     const [from, to] = await createBoth('notes');

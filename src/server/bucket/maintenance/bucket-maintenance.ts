@@ -10,7 +10,7 @@ import { forEachConcurrently } from '../../../core/runtime/bounded-concurrency.t
 import { BoundedMap } from '../../../core/runtime/bounded-map.ts';
 import { awaitWithTimeout } from '../../../core/runtime/timeouts.ts';
 import type { PeerInbox } from '../../../replication/peers/inbox.ts';
-import { type JsonShape, json } from '../../../replication/peers/json-shapes.ts';
+import { json, requireBodyShape } from '../../../replication/peers/json-shapes.ts';
 import { PeerRequestError } from '../../../replication/peers/peer-link.ts';
 import { declarePeerRequest, type PeerRequester, sendPeerRequest } from '../../../replication/peers/typed-requests.ts';
 import type {
@@ -116,7 +116,7 @@ export class BucketMaintenance implements BucketMaintenanceService {
 
   async sweep(request: unknown, onDeleted: (names: readonly string[]) => void): Promise<readonly string[]> {
     const { bucket, clock } = this.#context;
-    const { steps } = requireShape(json.object({ steps: json.array(stepShape) }), request);
+    const { steps } = requireBodyShape(json.object({ steps: json.array(stepShape) }), request);
     const store = await bucket.ownedStore();
     const deleted: string[] = [];
     const take = async (step: SweepStep) => {
@@ -130,7 +130,7 @@ export class BucketMaintenance implements BucketMaintenanceService {
   }
 
   async askMember(request: unknown): Promise<MemberTaskResponse> {
-    const { id, member, task } = requireShape(memberRequestShape, request);
+    const { id, member, task } = requireBodyShape(memberRequestShape, request);
     return member === this.#context.self ? this.#runHere(id, task) : this.#runThere(member, { id, task });
   }
 
@@ -197,11 +197,6 @@ export class BucketMaintenance implements BucketMaintenanceService {
       yield bytes;
     }
   }
-}
-
-function requireShape<Value>(shape: JsonShape<Value>, request: unknown): Value {
-  if (shape.fits(request)) return request;
-  throw failure('bad_request', `body${shape.findMismatch(request)}.`);
 }
 
 function explainingBucketFailure<Result>(work: () => Promise<Result>): Promise<Result> {

@@ -1,6 +1,7 @@
 /** Says which local documents belong into a backup, for the endpoints that write one. */
 
 import { backupTargetsId } from '../backup-targets.ts';
+import { checkRecordId } from '../check-record.ts';
 import type { LocalDocument } from '../local-documents.ts';
 import { bucketRecordDocumentId, releaseRecordDocumentId } from '../settings-document.ts';
 import { unfinishedRestoreIdPrefix } from '../unfinished-restores.ts';
@@ -11,7 +12,8 @@ export const restoredRevisionsIdPrefix = '_local/tercet-restored-';
 export const restoredFromId = `${restoredRevisionsIdPrefix}from`;
 
 export function isLocalDocumentBackedUp(database: string, { body, id }: LocalDocument): boolean {
-  const isOfCluster = database === '_users' && (id === bucketRecordDocumentId || id === releaseRecordDocumentId);
+  const isOfCluster =
+    database === '_users' && [bucketRecordDocumentId, releaseRecordDocumentId, checkRecordId].includes(id);
   return !isOfCluster && !isNoteOfBackupCommands(database, id) && !isReplicationCheckpoint(body);
 }
 

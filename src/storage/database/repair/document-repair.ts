@@ -84,7 +84,8 @@ export class DocumentRepairTask extends BackgroundTask {
     const documents = found.filter(({ isGivenUp }) => !isGivenUp || mayTryAll);
     for (let at = 0; at < documents.length && !this.isClosed; at += documentsTogether) {
       const damaged = documents.slice(at, at + documentsTogether);
-      const copies = await awaitUnlessAborted(this.signal, () => copiesOf(database, damaged, this.signal));
+      const ids = damaged.map(({ id }) => id);
+      const copies = await awaitUnlessAborted(this.signal, () => copiesOf(database, ids, this.signal));
       if (copies === undefined) return;
       for (const each of damaged) await this.#applyDecision(database, each, copies);
     }

@@ -94,6 +94,8 @@ interface RecountContext {
   readonly keys: DatabaseKeyBuilder;
   readonly digest: DigestFunction;
   readonly lostKeys: readonly Uint8Array[];
+  /** Documents whose entries in the changes feed may belong to another head. They are listed anew. */
+  readonly oddIds?: ReadonlySet<string> | undefined;
   readonly onIds?: (ids: readonly string[]) => Promise<void>;
 }
 
@@ -208,7 +210,7 @@ class Recounter {
     if (deleted) this.#tombstones += 1;
     else this.#documents += 1;
     this.#bodyBytes += decodeWinnerBody(value).body.length;
-    if (this.#lostChanges.delete(sequence)) {
+    if (this.#lostChanges.delete(sequence) || this.#context.oddIds?.has(id)) {
       this.#unlisted.push({ id, sequence });
       this.#list(sequence);
     }
@@ -226,9 +228,10 @@ class Recounter {
   /** The scan reads heads before changes, so all lost heads are known here. */
   #addChange({ key, value }: StoreEntry): void {
     this.#lostIds ??= new Set(documentIdsOfHeads(this.#baseline.lost));
-    if (this.#lostIds.size === 0) return this.#list(sequenceOrBucketOfStoreKey(key));
+    const { oddIds } = this.#context;
+    if (this.#lostIds.size === 0 && oddIds === undefined) return this.#list(sequenceOrBucketOfStoreKey(key));
     const { id, leaves } = decodeChangesFeedRecord(value);
-    if (!this.#lostIds.has(id)) return this.#list(sequenceOrBucketOfStoreKey(key));
+    if (!this.#lostIds.has(id) && !oddIds?.has(id)) return this.#list(sequenceOrBucketOfStoreKey(key));
     this.#leaves.set(id, leaves);
     this.#strayChanges.push(key);
   }

@@ -78,10 +78,12 @@ export interface PeerDocumentCopies {
   readonly silent: readonly string[];
 }
 
+/** @param from the nodes to ask; default: all that have a replica */
 export type RepairCopyFetcher = (
   database: Database,
-  damaged: readonly DamagedDocument[],
+  ids: readonly string[],
   signal: AbortSignal,
+  from?: readonly string[],
 ) => Promise<PeerDocumentCopies>;
 
 export const emptyRepairCopyFetcher: RepairCopyFetcher = async () => ({
@@ -201,6 +203,11 @@ export class DiskDamageRepairer {
     if (isMissing && this.#lostKeys().length === 0) await this.#recount([]);
   }
 
+  /** Makes the counters, the feed and the Merkle tree fit the heads of these documents, which may not be the last ones written. */
+  recountAround(ids: ReadonlySet<string>): Promise<void> {
+    return this.#recount(this.#lostKeys(), ids);
+  }
+
   /** Replaces the lost parts of a document by copies. The contents of attachments must be stored here already. */
   async mend(id: string, copies: readonly ReplicatedRevision[]): Promise<DamagedLeafSalvageResult> {
     const lost = this.#lost.get(id);
@@ -263,13 +270,13 @@ export class DiskDamageRepairer {
   }
 
   /** Recounts run one after the other, because each one adds the differences that it found to the counters. */
-  #recount(lostKeys: readonly Uint8Array[]): Promise<void> {
-    const counted = this.#recounting.then(() => this.#recountAlone(lostKeys));
+  #recount(lostKeys: readonly Uint8Array[], oddIds?: ReadonlySet<string>): Promise<void> {
+    const counted = this.#recounting.then(() => this.#recountAlone(lostKeys, oddIds));
     this.#recounting = counted.catch(() => undefined);
     return counted;
   }
 
-  async #recountAlone(lostKeys: readonly Uint8Array[]): Promise<void> {
+  async #recountAlone(lostKeys: readonly Uint8Array[], oddIds: ReadonlySet<string> | undefined): Promise<void> {
     const { digest, keys } = this.#context;
     const baseline = await this.#readBaseline();
     const isStale = baseline.counters.leaderless?.isTreeStale === true;
@@ -278,7 +285,7 @@ export class DiskDamageRepairer {
     const onIds = async (ids: readonly string[]) => {
       if (ids.length > 0) await this.#database.submit((batch) => batch.leaderless?.reindexIds(ids));
     };
-    const found = await recountDatabase({ keys, digest, lostKeys, ...(areIdsLost && { onIds }) }, baseline);
+    const found = await recountDatabase({ keys, digest, lostKeys, oddIds, ...(areIdsLost && { onIds }) }, baseline);
     if (lostKeys.length === 0 && baseline.lost.length > 0) return;
     for (const lost of found.lostHeads) await this.#recordLostHead(lost);
     const isListed = (key: Uint8Array) => databaseKeyKindOf(key) === databaseKeyKinds.conflict;

@@ -170,6 +170,16 @@ export class AttachmentBlobStore {
     this.#lost = blobs;
   }
 
+  /** Counts further contents as lost while work stores them again. */
+  async whileLost<Result>(blobs: readonly string[], work: () => Promise<Result>): Promise<Result> {
+    this.#lost = new Set([...this.#lost, ...blobs]);
+    try {
+      return await work();
+    } finally {
+      this.#lost = new Set([...this.#lost].filter((blob) => !blobs.includes(blob)));
+    }
+  }
+
   async ownersOf(chunkSets: ReadonlySet<string>): Promise<ReadonlyMap<string, string>> {
     const { keys, store } = this.#context;
     const owners = new Map<string, string>();
@@ -216,7 +226,9 @@ export class AttachmentBlobStore {
     const key = keys.chunk(chunkSet, index);
     const listed = unnamed.addWanted(keys.number, `chunks:${chunkSet}`, index * CHUNK_BYTES + value.length);
     // The chunk may be here already: on the replica that cut it, and when a log is applied again after a crash.
-    if (!this.#doomed.has(chunkSet) && readUnlessDamaged(() => store.get(key)) !== undefined) this.#note([listed]);
+    const present = this.#doomed.has(chunkSet) ? undefined : readUnlessDamaged(() => store.get(key));
+    // A repair brings the right bytes of a chunk that is here with others.
+    if (present !== undefined && Buffer.compare(present, value) === 0) this.#note([listed]);
     else await store.commit([{ kind: 'put', key, value }, listed]);
   }
 

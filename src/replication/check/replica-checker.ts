@@ -1,0 +1,138 @@
+/** A node's part in the comparison of replicas: it coordinates steps for `/_check` and the daily check, and answers those of other nodes. */
+
+import { databaseNotFoundError, failure, TercetError } from '../../core/errors/errors.ts';
+import type { Logger } from '../../core/runtime/logger.ts';
+import type { Clock } from '../../core/runtime/ports.ts';
+import {
+  addOutcomeToCheckRecord,
+  type CheckOutcome,
+  type CheckRecord,
+  checkRecordId,
+  readCheckRecord,
+} from '../../storage/database/check-record.ts';
+import type { MemberReleases } from '../cluster/member-releases.ts';
+import { clusterWideDatabaseIdentityOf } from '../log/catalog/replication-choice.ts';
+import type { PeerInbox } from '../peers/inbox.ts';
+import type { MessageCodec } from '../peers/json-shapes.ts';
+import { PeerRequestError } from '../peers/peer-link.ts';
+import { type PeerRequester, sendPeerRequest } from '../peers/typed-requests.ts';
+import type { LeaderlessServices } from '../services/leaderless-services.ts';
+import type { CheckStep, LeafRequest, RepairRequest, ReplicaCheckService } from '../services/replica-check.ts';
+import {
+  type AskReplica,
+  type CheckRequest,
+  type CheckResponseOf,
+  checkResponseShapes,
+  replicaCheckPeerRequest,
+} from './check-messages.ts';
+import { type CheckResponderContext, respondToCheckRequest } from './check-responder.ts';
+import { CheckStepRunner } from './check-step.ts';
+
+export interface ReplicaCheckerContext extends Omit<CheckResponderContext, 'signal'> {
+  readonly self: string;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly inbox: Pick<PeerInbox, 'handleRequest'>;
+  readonly transport: PeerRequester;
+  /** The other members that keep documents. */
+  readonly peers: () => readonly string[];
+  readonly releases: Pick<MemberReleases, 'runsAtLeast'>;
+  readonly leaderless: Pick<LeaderlessServices, 'placementOf'>;
+}
+
+export class ReplicaChecker implements ReplicaCheckService {
+  readonly #context: ReplicaCheckerContext & CheckResponderContext;
+  readonly #closing = new AbortController();
+  #recording: Promise<unknown> = Promise.resolve();
+
+  constructor(context: ReplicaCheckerContext) {
+    this.#context = { ...context, signal: this.#closing.signal };
+    context.inbox.handleRequest(replicaCheckPeerRequest, (_, request) => this.#respond(request));
+  }
+
+  close(): void {
+    this.#closing.abort(failure('service_unavailable', 'It is being stopped.'));
+  }
+
+  /** @param msMax the step ends with the first page that takes it beyond this time */
+  async step(database: string, after: string | undefined, msMax = 1_000): Promise<CheckStep> {
+    const { clock, databases, leaderless, peers, self } = this.#context;
+    const identity = this.#identityOf(database);
+    const placement = leaderless.placementOf(database);
+    const members = databases.replication(database).reference === undefined ? [self] : [self, ...peers()];
+    const deadline = clock.monotonic() + msMax;
+    const step = await new CheckStepRunner({
+      ask: this.#askAbout(database),
+      nodes: members.filter((node) => placement?.owners.includes(node) ?? true).sort(),
+      mayCatchUp: placement?.settings.antiEntropy !== false,
+      isTimeOver: () => clock.monotonic() >= deadline,
+    }).run(after);
+    // The database was switched, or deleted and created again, while the step ran.
+    return this.#identityOf(database) === identity ? step : this.step(database, after, msMax);
+  }
+
+  readLeaf({ database, node, ...leaf }: LeafRequest): ReturnType<ReplicaCheckService['readLeaf']> {
+    return this.#askAbout(database)(node, 'leaf', leaf);
+  }
+
+  async repair({ database, documents, from, node }: RepairRequest): Promise<void> {
+    if (from.length === 0 || from.includes(node)) throw failure('bad_request', '`from` must name other nodes.');
+    await this.#askAbout(database)(node, 'repair', { documents, from });
+  }
+
+  /** One after the other, because each outcome is added to the record of the one before. */
+  record(outcome: CheckOutcome): Promise<CheckRecord> {
+    const recorded = this.#recording.then(() => this.#recordAlone(outcome));
+    this.#recording = recorded.catch(() => undefined);
+    return recorded;
+  }
+
+  async #recordAlone(outcome: CheckOutcome): Promise<CheckRecord> {
+    const { clock, databases } = this.#context;
+    if (!databases.has('_users'))
+      throw failure('precondition_failed', 'The record of checks needs the database _users.');
+    const users = databases.get('_users');
+    await users.readable(checkRecordId);
+    const record = addOutcomeToCheckRecord(readCheckRecord(databases), outcome, clock.now());
+    await users.replaceLocal({ id: checkRecordId, named: undefined, body: Buffer.from(JSON.stringify(record)) });
+    return record;
+  }
+
+  async #respond(request: CheckRequest): Promise<object> {
+    const response = await respondToCheckRequest(this.#context, request);
+    if (request.op === 'repair') {
+      const { database, from } = request;
+      this.#context.log.warn({ database, from }, 'odd copies of documents were replaced by those of other nodes');
+    }
+    return response;
+  }
+
+  #identityOf(database: string): string {
+    const { databases } = this.#context;
+    if (!databases.has(database)) throw databaseNotFoundError();
+    return clusterWideDatabaseIdentityOf(databases, database);
+  }
+
+  #askAbout(database: string): AskReplica {
+    const { releases, self, transport } = this.#context;
+    const identity = this.#identityOf(database);
+    return async (node, op, fields) => {
+      if (node !== self && releases.runsAtLeast(node, '0.6.0') === false)
+        throw failure('service_unavailable', `${node}: It runs a release before 0.6.0.`);
+      const request = { ...fields, op, database, identity } as CheckRequest;
+      const message = { ...replicaCheckPeerRequest, response: checkResponseShapes[op] as MessageCodec<object> };
+      try {
+        const asking = node === self ? this.#respond(request) : sendPeerRequest(transport, node, message, request);
+        return (await asking) as CheckResponseOf<typeof op>;
+      } catch (error) {
+        throw explainFailure(node, error);
+      }
+    };
+  }
+}
+
+function explainFailure(node: string, error: unknown): unknown {
+  if (error instanceof TercetError) return failure('service_unavailable', `${node}: ${error.reason}`);
+  if (!(error instanceof PeerRequestError)) return error;
+  return failure('service_unavailable', `${node}: ${error.kind === 'refused' ? error.message : 'It does not answer.'}`);
+}

@@ -1,0 +1,54 @@
+/** The sentences of `tercet check`. */
+
+import type { DocumentDifference } from '../../../core/check/repair-plan.ts';
+import type { CopyFault } from '../../../core/check/verdict.ts';
+import type { CheckRunResult } from '../../../replication/check/check-run.ts';
+import { formatCountWithNoun, formatNameList } from '../../reporting/counts.ts';
+
+const faultTexts: Readonly<Record<CopyFault, (revision: string) => string>> = {
+  unreadable: (revision) => `cannot read revision ${revision}, or has a damaged attachment of it`,
+  outdated: (revision) => `still has the replaced revision ${revision}`,
+  returned: (revision) => `has revision ${revision}, although the document was deleted`,
+  changed: (revision) => `has other bytes under revision ${revision}`,
+  lacking: (revision) => `lacks revision ${revision}`,
+  extra: (revision) => `has revision ${revision}, which others do not know`,
+};
+
+/** The id is quoted, because it may have line breaks or a terminal's control characters. */
+export function formatDocumentDifference(database: string, { id, odd, right }: DocumentDifference): string {
+  const faults = odd.map(({ fault, node, revision }) => `${node} ${faultTexts[fault](revision)}`);
+  const verdict = right.length > 0 ? `Right: ${right.join(', ')}.` : 'Which copy is right is not known.';
+  return `${database} ${JSON.stringify(id)}: ${faults.join('; ')}. ${verdict}`;
+}
+
+interface CheckSummary extends CheckRunResult {
+  readonly databases: number;
+  readonly documents: number;
+  /** The most replicas that a database has. */
+  readonly replicasMax: number;
+  /** The databases that each gap concerns. */
+  readonly gaps: ReadonlyMap<string, ReadonlySet<string>>;
+  readonly hasRepaired: boolean;
+}
+
+export function formatCheckSummary(summary: CheckSummary): string {
+  const gaps = Array.from(
+    summary.gaps,
+    ([gap, names]) => `Not compared in ${formatNameList([...names].sort())}: ${gap}`,
+  );
+  return [...gaps, verdictOf(summary)].join('\n');
+}
+
+function verdictOf({ complete, databases, differing, documents, hasRepaired, replicasMax }: CheckSummary): string {
+  const extent = `${formatCountWithNoun(documents, 'document')} in ${formatCountWithNoun(databases, 'database')}`;
+  if (differing.length === 0) {
+    if (!complete) return `No difference was found among ${extent}, but not every replica was compared.`;
+    return `${replicasMax > 1 ? 'All replicas are equal' : 'There is only one replica, and it can be read'}: ${extent}.`;
+  }
+  const count = differing.reduce((sum, each) => sum + each.documents, 0);
+  const found = `The replicas of ${formatNameList(differing.map(({ database }) => database).sort())} differ in ${formatCountWithNoun(count, 'document')}.`;
+  if (!hasRepaired) return `${found} "tercet check --repair" replaces the odd copies.`;
+  return complete
+    ? `${found} Read each at all nodes, and save it again with the right content, or purge it.`
+    : `${found} A repair needs every replica.`;
+}

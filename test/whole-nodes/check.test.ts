@@ -1,0 +1,216 @@
+/** `tercet check` finds each way in which a copy goes wrong in silence, names the odd node, and repairs it or says why not. */
+
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import {
+  databaseKeyKindOf,
+  databaseKeyKinds,
+  databaseNumberOfKey,
+  documentIdOfKey,
+} from '../../src/storage/store/keys.ts';
+import type { StoreEntry } from '../../src/storage/store/store.ts';
+import { runCheckCommand } from '../../src/tools/cli/check.ts';
+import { expectToHoldOn } from './expect-to-hold.ts';
+import type { Layout } from './layout.ts';
+import type { Host } from './machines/host.ts';
+import { Operator } from './operator.ts';
+import type { World } from './world.ts';
+
+const loneNodes: Layout['regions'] = [undefined, undefined, undefined];
+const oneRegion = ['east', 'east', 'east'];
+const setups = [
+  { strategy: 'single-leader', regions: loneNodes },
+  { strategy: 'multi-leader', regions: loneNodes },
+  { strategy: 'multi-leader', regions: oneRegion },
+  { strategy: 'leaderless', regions: loneNodes },
+];
+
+/** The database `shop` of a test, and the records of its documents on the disks. */
+class Shop {
+  readonly world: World;
+  readonly oddCopies: string;
+
+  constructor(world: World) {
+    this.world = world;
+    this.oddCopies = join(world.directory, 'odd.jsonl');
+  }
+
+  static async create(world: World, query: string): Promise<Shop> {
+    await world.insist('admin', `PUT /shop?${query}`);
+    return new Shop(world);
+  }
+
+  /** @returns the new revision, once all replicas have it */
+  async put(id: string, document: object, headers = ''): Promise<string> {
+    const { json } = await this.world.insist('admin', `PUT /shop/${id}${headers}`, document);
+    await this.world.time.wait(1_000);
+    return json.rev;
+  }
+
+  async headAt(host: Host, id: string): Promise<StoreEntry> {
+    const heads = (await host.records()).filter(({ key }) => isOfKind(key, databaseKeyKinds.head));
+    return heads.find(({ key }) => documentIdOfKey(key) === id)!;
+  }
+
+  /** Replaces a text in the first record of this kind that has it, as a flipped bit on the way to the node would. */
+  async changeBytes(host: Host, from: string, to: string, kind: number = databaseKeyKinds.head): Promise<void> {
+    const has = ({ key, value }: StoreEntry) => isOfKind(key, kind) && Buffer.from(value).includes(from);
+    const { key, value } = (await host.records()).find(has)!;
+    const changed = Buffer.from(Buffer.from(value).toString('latin1').replace(from, to), 'latin1');
+    await host.tamper([{ kind: 'put', key, value: changed }]);
+  }
+
+  check(...words: readonly string[]) {
+    return Operator.of(this.world).run(runCheckCommand, this.world.cluster.members[0]!, ...words);
+  }
+
+  repair() {
+    return this.check('--repair', '--odd-copies', this.oddCopies);
+  }
+
+  keptCopies(): readonly object[] {
+    return readFileSync(this.oddCopies, 'utf8')
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line));
+  }
+
+  /** What a node shows by itself, without asking other replicas. */
+  async shownAt(host: Host) {
+    const ask = async (path: string) => (await this.world.ask('admin', host, `GET /shop${path}`)).json;
+    const { results } = await ask('/_changes?include_docs=true&attachments=true&style=all_docs&consistency=eventual');
+    const rows = results.map(({ changes, doc }: { changes: unknown; doc: unknown }) =>
+      JSON.stringify({ changes, doc }),
+    );
+    const { doc_count, doc_del_count } = await ask('?consistency=eventual');
+    return { rows: rows.sort(), doc_count, doc_del_count };
+  }
+}
+
+function isOfKind(key: Uint8Array, kind: number): boolean {
+  return databaseNumberOfKey(key) !== undefined && databaseKeyKindOf(key) === kind;
+}
+
+describe.each(setups)('$strategy, regions $regions', ({ regions, strategy }) => {
+  it.each([0, 1, 2])('each kind of odd copy at node %i is named, kept and repaired', (place) =>
+    expectToHoldOn(regions, async (world) => {
+      const shop = await Shop.create(world, `strategy=${strategy}`);
+      const odd = world.cluster.members[place]!;
+      const right = world.cluster.members.filter((host) => host !== odd);
+      const revs: Record<string, string> = {};
+      for (const id of ['changed', 'deleted', 'lost', 'old', 'purged'])
+        revs[id] = await shop.put(id, { price: `${id} 100` });
+      revs.photo = await shop.put('photo', { _attachments: { scan: { data: btoa('pixels 100') } } });
+      const earlier = await Promise.all(['deleted', 'old', 'purged'].map((id) => shop.headAt(odd, id)));
+      await shop.put('old', { _rev: revs.old, price: 'new' });
+      await shop.put('deleted', { _rev: revs.deleted, _deleted: true });
+      await world.insist('admin', 'POST /shop/_purge', { purged: [revs.purged] });
+      await Operator.of(world).untilCalm();
+      const healthy = await shop.shownAt(odd);
+      expect(await shop.check()).toMatchObject({ code: 0, printed: expect.stringMatching(/^All replicas are equal/) });
+
+      await odd.tamper(earlier.map((head) => ({ kind: 'put', ...head })));
+      await odd.tamper([{ kind: 'delete', key: (await shop.headAt(odd, 'lost')).key }]);
+      await shop.changeBytes(odd, 'changed 100', 'changed 900');
+      await shop.changeBytes(odd, 'pixels 100', 'pixels 900', databaseKeyKinds.chunk);
+      const found = await shop.check();
+      const faults = {
+        changed: `has other bytes under revision ${revs.changed}`,
+        deleted: `has revision ${revs.deleted}, although the document was deleted`,
+        lost: `lacks revision ${revs.lost}`,
+        old: `still has the replaced revision ${revs.old}`,
+        photo: `cannot read revision ${revs.photo}, or has a damaged attachment of it`,
+        purged: `has revision ${revs.purged}, although the document was deleted`,
+      };
+      const verdict = `Right: ${right.map(({ name }) => name).join(', ')}.`;
+      expect(found.printed.trim().split('\n').sort()).toEqual([
+        'The replicas of shop differ in 6 documents. "tercet check --repair" replaces the odd copies.',
+        ...Object.entries(faults).map(([id, fault]) => `shop "${id}": ${odd.name} ${fault}. ${verdict}`),
+      ]);
+      expect(found.code).toBe(1);
+
+      expect(await shop.repair()).toMatchObject({ code: 0, printed: expect.stringContaining('Repaired 6 documents') });
+      expect(shop.keptCopies()).toHaveLength(5);
+      expect(shop.keptCopies()).toContainEqual(
+        expect.objectContaining({ id: 'changed', body: { price: 'changed 900' } }),
+      );
+      await Operator.of(world).untilCalm();
+      for (const host of world.cluster.members) expect(await shop.shownAt(host)).toEqual(healthy);
+    }),
+  );
+
+  it('a repair does not guess between three different copies', () =>
+    expectToHoldOn(regions, async (world) => {
+      const shop = await Shop.create(world, `strategy=${strategy}`);
+      // The id of a revision from elsewhere proves nothing about its bytes.
+      await shop.put('lamp', { _rev: '1-abc', price: 'euros 100' }, '?new_edits=false');
+      const { members } = world.cluster;
+      await shop.changeBytes(members[1]!, 'euros 100', 'euros 200');
+      await shop.changeBytes(members[2]!, 'euros 100', 'euros 300');
+      const before = await Promise.all(members.map((host) => shop.shownAt(host)));
+      const { code, printed } = await shop.repair();
+      expect(printed).toContain('Which copy is right is not known.');
+      expect(code).toBe(1);
+      expect(await Promise.all(members.map((host) => shop.shownAt(host)))).toEqual(before);
+      await shop.put('lamp', { _rev: '1-abc', price: 'euros 100' });
+      expect((await shop.check()).code).toBe(0);
+    }));
+
+  it('the bytes from which the id follows beat a majority', () =>
+    expectToHoldOn(regions, async (world) => {
+      const shop = await Shop.create(world, `strategy=${strategy}`);
+      await shop.put('lamp', { price: 'euros 100' });
+      const [first, ...others] = world.cluster.members;
+      const healthy = await shop.shownAt(first!);
+      for (const host of others) await shop.changeBytes(host, 'euros 100', 'euros q00');
+      expect(await shop.repair()).toMatchObject({
+        code: 0,
+        printed: expect.stringContaining(`Right: ${first!.name}.`),
+      });
+      for (const host of others) expect(await shop.shownAt(host)).toEqual(healthy);
+    }));
+
+  it('a silent node is a gap, and prevents a repair', () =>
+    expectToHoldOn(regions, async (world) => {
+      const shop = await Shop.create(world, `strategy=${strategy}`);
+      await shop.put('lamp', { price: 'euros 100' });
+      const [, second, third] = world.cluster.members;
+      await third!.stop();
+      await world.time.wait(5_000);
+      const gap = expect.stringMatching(/^Not compared in .*shop.*: n3: It does not answer\./m);
+      expect(await shop.check()).toMatchObject({ code: 3, printed: gap });
+      await shop.changeBytes(second!, 'euros 100', 'euros 900');
+      expect(await shop.repair()).toMatchObject({ code: 1, printed: expect.stringContaining('needs every replica') });
+      await world.cluster.start(third!);
+      await world.time.wait(5_000);
+      expect((await shop.repair()).code).toBe(0);
+    }));
+});
+
+it('a replica that lacks many pages of documents is compared to the end', () =>
+  expectToHoldOn(loneNodes, async (world) => {
+    const shop = await Shop.create(world, 'strategy=single-leader');
+    // In UTF-8 the emoji follows the other letter, and in UTF-16 it comes first.
+    const ids = Array.from({ length: 9_000 }, (_, at) => `${['a', '\uff21', '🍵'][at % 3]} ${at}`);
+    await world.insist('admin', 'POST /shop/_bulk_docs', { docs: ids.map((_id) => ({ _id })) });
+    await world.time.wait(2_000);
+    expect((await shop.check('--database', 'shop')).printed).toContain('9,000 documents in 1 database');
+    const first = world.cluster.members[0]!;
+    const lost = new Set(ids.slice(2));
+    const heads = (await first.records()).filter(({ key }) => isOfKind(key, databaseKeyKinds.head));
+    await first.tamper(heads.flatMap(({ key }) => (lost.has(documentIdOfKey(key)) ? { kind: 'delete', key } : [])));
+    const { code, printed } = await shop.repair();
+    expect(printed.match(/: n1 lacks revision/g)).toHaveLength(lost.size);
+    expect(code).toBe(0);
+  }));
+
+it('a check leaves a database without anti-entropy stale, and calls that no difference', () =>
+  expectToHoldOn(loneNodes, async (world) => {
+    const shop = await Shop.create(world, 'strategy=leaderless&preset=voldemort');
+    await shop.put('lamp', { price: 100 });
+    const third = world.cluster.members[2]!;
+    await third.tamper([{ kind: 'delete', key: (await shop.headAt(third, 'lamp')).key }]);
+    expect(await shop.check()).toMatchObject({ code: 3, printed: expect.stringContaining('anti_entropy=false') });
+    expect(await shop.headAt(third, 'lamp')).toBeUndefined();
+  }));
