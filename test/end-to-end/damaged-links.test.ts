@@ -1,7 +1,9 @@
 /** Real nodes reach each other through relays that change, repeat and swap bytes. Clients reach the nodes directly. */
 
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
+import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { freePorts } from '../network/ports.ts';
 import { waitUntil } from '../support/waiting.ts';
@@ -206,4 +208,59 @@ test('a follower repairs itself from a leader of 0.5.0 whose entry was damaged o
   expect(n3.output()).toMatch(uncheckedLink);
   expect(n3.output()).toContain('all databases are fetched anew');
   expect(n3.output()).not.toContain('until the disk takes writes');
+});
+
+test('after an upgrade, `tercet check` finds and repairs the bytes that 0.5.0 has let change, while clients write', {
+  timeout: 180_000,
+}, async (context) => {
+  const released = releasedMain('0.5.0');
+  if (released === undefined)
+    return context.skip('git has no history back to that release here: "git fetch --unshallow" brings it');
+  const mains = [released, released, released];
+  const { nodes } = await startCluster(mains);
+  for (const strategy of strategies) await createDatabase(nodes, strategy, `strategy=${strategy}`);
+  const { leader } = await agreedLeader(nodes);
+  const [odd, other] = nodes.filter((node) => node !== leader) as [TestNode, TestNode];
+  // Otherwise the third node might pass a sound copy on before the damaged one arrives.
+  await other.stop();
+  for (const database of strategies) {
+    planned = [{ text: '1234500', damage: flip }];
+    await insist('PUT', `${leader.url}/${database}/bill`, { euros: 1_234_500 });
+    const stored = async () => (await ask('GET', `${odd.url}/${database}/_changes?include_docs=true`))?.json;
+    await expect.poll(stored, { timeout: 60_000 }).toMatchObject({ results: [{ doc: { euros: 9_234_500 } }] });
+  }
+  await Promise.all([leader.stop(), odd.stop()]);
+  mains.fill(builtMain());
+  await Promise.all(nodes.map((node) => node.start()));
+  for (const { url } of nodes) await untilStatus(200, 'GET', `${url}/readyz`);
+
+  let isWriting = true;
+  const writers = strategies.map(async (database) => {
+    for (let count = 0; isWriting; count += 1)
+      await ask('POST', `${nodes[count % 3]!.url}/${database}`, { _id: `order-${count}` });
+  });
+  const cwd = await harness.temporaryDirectory();
+  const check = async (...flags: readonly string[]) => {
+    const command = harness.run(['check', '--url', other.url, ...flags], { cwd });
+    return { code: await command.exited, lines: command.stdout().trim().split('\n') };
+  };
+  try {
+    const found = await check();
+    expect(found.lines.slice(0, -1).sort()).toEqual(
+      strategies.toSorted().map((name) => expect.stringMatching(`^${name} "bill": .*${odd.name} has other bytes`)),
+    );
+    expect(found.code).toBe(1);
+    expect(await check('--repair')).toMatchObject({ code: 0 });
+  } finally {
+    isWriting = false;
+    await Promise.all(writers);
+  }
+  for (const { url } of nodes)
+    for (const database of strategies)
+      expect(
+        (await untilStatus(200, 'GET', `${url}/${database}/_all_docs?key="bill"&include_docs=true`)).json,
+      ).toMatchObject({
+        rows: [{ doc: { euros: 1_234_500 } }],
+      });
+  expect(readFileSync(join(cwd, 'tercet-odd-copies.jsonl'), 'utf8')).toContain('"body":{"euros":9234500}');
 });

@@ -84,7 +84,8 @@ class Shop {
       JSON.stringify({ changes, doc }),
     );
     const { doc_count, doc_del_count } = await ask('?consistency=eventual');
-    return { rows: rows.sort(), doc_count, doc_del_count };
+    const indexed = (await ask('/_design/shop/_view/prices?consistency=eventual')).rows;
+    return { rows: rows.sort(), indexed, doc_count, doc_del_count };
   }
 }
 
@@ -107,13 +108,17 @@ describe.each(setups)('$strategy, regions $regions', ({ regions, strategy }) => 
       await shop.put('deleted', { _rev: revs.deleted, _deleted: true });
       await world.insist('admin', 'POST /shop/_purge', { purged: [revs.purged] });
       await Operator.of(world).untilCalm();
-      const healthy = await shop.shownAt(odd);
       expect(await shop.check()).toMatchObject({ code: 0, printed: expect.stringMatching(/^All replicas are equal/) });
 
       await odd.tamper(earlier.map((head) => ({ kind: 'put', ...head })));
       await odd.tamper([{ kind: 'delete', key: (await shop.headAt(odd, 'lost')).key }]);
       await shop.changeBytes(odd, 'changed 100', 'changed 900');
       await shop.changeBytes(odd, 'pixels 100', 'pixels 900', databaseKeyKinds.chunk);
+      // The index is built from the odd copies.
+      await shop.put('_design/shop', { views: { prices: { map: 'function (doc) { emit(doc.price); }' } } });
+      await shop.shownAt(odd);
+      const healthy = await shop.shownAt(right[0]!);
+      expect(healthy.indexed).toHaveLength(4);
       const found = await shop.check();
       const faults = {
         changed: `has other bytes under revision ${revs.changed}`,
@@ -213,4 +218,21 @@ it('a check leaves a database without anti-entropy stale, and calls that no diff
     await third.tamper([{ kind: 'delete', key: (await shop.headAt(third, 'lamp')).key }]);
     expect(await shop.check()).toMatchObject({ code: 3, printed: expect.stringContaining('anti_entropy=false') });
     expect(await shop.headAt(third, 'lamp')).toBeUndefined();
+  }));
+
+it('the leader compares by itself an hour after its start, and then once a day', () =>
+  expectToHoldOn(loneNodes, async (world) => {
+    const equalAfter = async (hours: number) => {
+      for (let hour = 0; hour < hours; hour += 1) {
+        world.time.jump(3_600_000);
+        await world.time.wait(10_000);
+      }
+      return (await world.insist('admin', 'GET /_check')).json.equal_at;
+    };
+    expect(await equalAfter(0)).toBeUndefined();
+    const first = await equalAfter(1);
+    expect(first).toBeDefined();
+    expect(await equalAfter(3)).toBe(first);
+    world.time.jump(20 * 3_600_000);
+    expect(Date.parse(await equalAfter(2)) - Date.parse(first)).toBeGreaterThanOrEqual(24 * 3_600_000);
   }));

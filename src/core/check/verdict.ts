@@ -141,11 +141,11 @@ function judgeEnded(dispute: LeafDispute): readonly Finding[] {
 }
 
 function judgeUnended(dispute: LeafDispute): Finding {
-  const { holders, lacking } = dispute;
-  const votes = votesOfGroups(
-    dispute,
-    (replica) => holders.has(replica) || (lacking.includes(replica) ? false : undefined),
-  );
+  const { holders, lacking, revision } = dispute;
+  const votes = votesOfGroups(dispute, (replica) => {
+    if (lacking.includes(replica)) return false;
+    return replica.readings[1].leaves.some((leaf) => leaf.revision === revision) || undefined;
+  });
   const cannotHaveEnded = lacking.every(({ readings }) => !readings[1].mayHaveForgotten);
   if (majorityOf(votes) === true || (votes.includes(true) && cannotHaveEnded))
     return finding(dispute, 'lacking', lacking);
