@@ -223,16 +223,13 @@ it('a check leaves a database without anti-entropy stale, and calls that no diff
 it('the leader compares by itself an hour after its start, and then once a day', () =>
   expectToHoldOn(loneNodes, async (world) => {
     const equalAfter = async (hours: number) => {
-      for (let hour = 0; hour < hours; hour += 1) {
-        world.time.jump(3_600_000);
-        await world.time.wait(10_000);
-      }
+      world.time.jump(hours * 3_600_000);
+      await world.time.wait(90_000);
       return (await world.insist('admin', 'GET /_check')).json.equal_at;
     };
     expect(await equalAfter(0)).toBeUndefined();
     const first = await equalAfter(1);
     expect(first).toBeDefined();
-    expect(await equalAfter(3)).toBe(first);
-    world.time.jump(20 * 3_600_000);
+    expect(await equalAfter(22)).toBe(first);
     expect(Date.parse(await equalAfter(2)) - Date.parse(first)).toBeGreaterThanOrEqual(24 * 3_600_000);
   }));

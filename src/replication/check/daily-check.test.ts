@@ -5,14 +5,14 @@ import { TestClock } from '../../../test/support/test-clock.ts';
 import type { CheckOutcome } from '../../storage/database/check-record.ts';
 import { DailyReplicaCheck } from './daily-check.ts';
 
-const [steps, stepMs] = [10, 40];
+const [steps, stepMs, hourMs] = [10, 40, 3_600_000];
 const difference = { id: 'lamp', odd: [{ node: 'n3', revision: '1-a', fault: 'changed' } as const], right: ['n1'] };
 
 /** Runs one check of a database whose steps each take some time, and find a difference. */
 async function runDailyCheck(isInCharge: (stepsTaken: number) => boolean) {
   const [clock, databases] = [new TestClock(), await openTestDatabases()];
   await databases.create('shop');
-  const seen = { steps: 0, outcomes: [] as CheckOutcome[], errors: [] as unknown[], endedAtMs: 0 };
+  const seen = { steps: 0, outcomes: [] as CheckOutcome[], errors: [] as unknown[], tookMs: 0 };
   const task = new DailyReplicaCheck({
     databases,
     clock,
@@ -27,13 +27,14 @@ async function runDailyCheck(isInCharge: (stepsTaken: number) => boolean) {
       },
       async record(outcome) {
         seen.outcomes.push(outcome);
-        seen.endedAtMs = clock.monotonic();
+        seen.tookMs = clock.monotonic() - hourMs;
         return { differing: outcome.differing };
       },
     },
   });
+  clock.jump(hourMs);
   task.wake();
-  while (clock.monotonic() < 50 * steps * stepMs) {
+  while (clock.monotonic() < hourMs + 50 * steps * stepMs) {
     await nextTick();
     clock.jump(stepMs);
   }
@@ -42,8 +43,8 @@ async function runDailyCheck(isInCharge: (stepsTaken: number) => boolean) {
 }
 
 it('works for under a twentieth of the time, and logs and records what differs', async () => {
-  const { endedAtMs, errors, outcomes } = await runDailyCheck(() => true);
-  expect((steps * stepMs) / endedAtMs).toBeLessThan(1 / 20);
+  const { errors, outcomes, tookMs } = await runDailyCheck(() => true);
+  expect((steps * stepMs) / tookMs).toBeLessThan(1 / 20);
   expect(outcomes).toEqual([{ complete: true, differing: [{ database: 'shop', documents: steps, nodes: ['n3'] }] }]);
   expect(errors[0]).toEqual({ database: 'shop', documents: [difference] });
 });

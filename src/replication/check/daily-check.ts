@@ -33,22 +33,31 @@ const loggedDocumentsMax = 10;
 
 export class DailyReplicaCheck extends BackgroundTask {
   readonly #context: DailyCheckContext;
+  /** A node that has just started has other work, and a run whose outcome cannot be recorded must not repeat at once. */
+  #notBeforeMs: number;
 
   constructor(context: DailyCheckContext) {
     const { clock, log, onDefect } = context;
     const onFailure = (err: unknown) =>
       err instanceof TercetError ? log.info({ err }, 'the daily check of the replicas was put off') : onDefect(err);
-    super({ clock, run: () => this.#check(), onFailure, pace: { afterMs: hourMs } });
+    super({ clock, run: () => this.#check(), onFailure, pace: { beatMs: 60_000 } });
     this.#context = context;
+    this.#notBeforeMs = clock.monotonic() + hourMs;
+  }
+
+  #isDue(): boolean {
+    const { clock, databases, isInCharge } = this.#context;
+    if (clock.monotonic() < this.#notBeforeMs || !isInCharge()) return false;
+    const { checked_at: checkedAt } = readCheckRecord(databases);
+    return checkedAt === undefined || Math.abs(clock.now() - Date.parse(checkedAt)) >= intervalMs;
   }
 
   async #check(): Promise<void> {
-    const { checker, clock, databases, isInCharge, log } = this.#context;
-    const { checked_at: checkedAt } = readCheckRecord(databases);
-    if (!isInCharge() || (checkedAt !== undefined && Math.abs(clock.now() - Date.parse(checkedAt)) < intervalMs))
-      return;
+    if (!this.#isDue()) return;
+    const { checker, clock, databases, log } = this.#context;
     const step = (database: string, after: string | undefined) => this.#step(database, after);
     const outcome = await checkDatabases(databases.names(), { databasesAtOnce: 1, step });
+    this.#notBeforeMs = clock.monotonic() + hourMs;
     await checker.record(outcome);
     log.info({ complete: outcome.complete, differing: outcome.differing.length }, 'compared the replicas');
   }
