@@ -140,3 +140,48 @@ groups:
         for: 1h
         annotations:
           summary: "No whole backup has been taken for two days"
+  # Each finding of "tercet status" and the console is in exactly one of these rules. The rules above are often earlier, and
+  # need no overview of the cluster, so a lasting fault may raise two alerts.
+  - name: tercet-status
+    rules:
+      - alert: TercetNodeNotReady
+        expr: max by (member) (tercet_finding{cause="notReady"})
+        for: 2m
+        annotations:
+          summary: "{{ $labels.member }} fails /readyz: tercet status says why"
+      - alert: TercetBackupDamaged
+        expr: max(tercet_finding{cause="backupDamaged"})
+        annotations:
+          summary: "tercet backup --verify has found damage: tercet status names the target"
+      - alert: TercetEditsInQuarantine
+        expr: max by (database) (tercet_finding{cause="quarantine"})
+        annotations:
+          summary: "Edits of {{ $labels.database }} wait until an admin accepts or discards them"
+      - alert: TercetQuotaReached
+        expr: max by (database) (tercet_finding{cause="quotaReached"})
+        for: 15m
+        annotations:
+          summary: "{{ $labels.database }} has used up its quota, and refuses writes"
+      - alert: TercetWritesRefused
+        expr: max by (database) (tercet_finding{cause="writesRefused"})
+        for: 1h
+        annotations:
+          summary: "Writes to {{ $labels.database }} have been refused again and again for an hour: the console lists them"
+      # Leave this rule out if you acknowledge with one disk on purpose.
+      - alert: TercetOneDiskAcknowledges
+        expr: max by (database) (tercet_finding{cause="oneDisk"})
+        for: 1h
+        annotations:
+          summary: "One lost disk can take acknowledged writes of {{ $labels.database }}: tercet status says how to add a second"
+      # Work that takes its time, and states that you may have chosen.
+      - alert: TercetStatusWarnsForADay
+        expr: max by (cause, database, member) (tercet_finding{cause=~"filling|restoring|fewCopies|certificateEnding|versionsDiffer|newSecretMissing|oldSecretAccepted|twoVoters|oneCopy|localOnly"})
+        for: 1d
+        annotations:
+          summary: "tercet status has reported {{ $labels.cause }} for a day {{ $labels.database }}{{ $labels.member }}"
+      # All other findings, also those of later releases.
+      - alert: TercetStatusWarns
+        expr: max by (cause, database, member) (tercet_finding{cause!~"notReady|backupDamaged|quarantine|quotaReached|writesRefused|oneDisk|filling|restoring|fewCopies|certificateEnding|versionsDiffer|newSecretMissing|oldSecretAccepted|twoVoters|oneCopy|localOnly"})
+        for: 15m
+        annotations:
+          summary: "tercet status reports {{ $labels.cause }} {{ $labels.database }}{{ $labels.member }}"

@@ -32,6 +32,7 @@ function startNode(name: string, options: TestAppOptions = {}): Promise<FakeNode
       return {
         overview,
         shortfalls: async () => undefined,
+        refusals: () => Promise.reject(new Error('No command asks for refusals.')),
         events: new ClusterEventLog({ self: name, clock, random }),
         poll: () => {},
       };
@@ -77,7 +78,7 @@ it('status asks any node for all of them', async () => {
   const { code, out } = await tercet(['status', '--url', follower.app.url]);
   expect(out.split('\n').map((line) => line.split(/ {2,}/))).toEqual([
     ['All is well: 2 nodes answer, and n1 leads. The cluster has a leader.'],
-    ['The cluster needs both of its voters: add a third one, or a witness.'],
+    ['Note: The cluster needs both of its voters. Add a third one, or a witness.'],
     [''],
     ['n1 leads in term 4, with a quorum; committed up to 100.'],
     [''],

@@ -67,6 +67,7 @@ const ofServer: readonly Row[] = [
   ['POST /_backup', 'server', 200, body({ made_at: '2020-01-01T00:00:00.000Z' })],
   ['POST /_backup/changes', 'server', 200, body({ scope: 'once' })],
   ['POST /_backup/targets', 'server', 200, body({ target: '{db}', made_at: '2020-01-01T00:00:00Z', complete: true })],
+  ['POST /_backup/verified', 'server', 200, body({ target: '{db}', damaged: false })],
   ['GET /_backup/targets', 'server', 200],
   ['DELETE /_backup/targets?target={db}', 'server', 200],
   // This cluster has no bucket, and says so only to an admin.
@@ -107,6 +108,7 @@ const reads: readonly Row[] = [
   ['POST /db/_explain', 'read', 200, selector],
   ['POST /db/_collaborate/doc', 'read', 200],
   ['POST /db/_ensure_full_commit', 'read', 201, empty],
+  ['GET /db/_refusals', 'admin', 200],
   ['GET /db/_quarantine', 'admin', 200, { only: 'leaderless' }],
 ];
 

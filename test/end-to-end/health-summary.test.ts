@@ -70,7 +70,7 @@ test('tercet status says what the console says, from the founding to a lost majo
   await says(first, 'founding');
   const [leader, second, third] = await prepared([first, ...(await Promise.all([start('n2'), start('n3')]))]);
   await third.kill();
-  await says(second, 'silent', englishClusterHealthTexts.writes);
+  await says(second, 'silent', 'All databases take writes.');
   await createDatabase([leader, second], 'strict', 'strategy=single-leader&ack=sync');
   await says(second, 'silent', 'confirm writes to strict');
   await leader.kill();
@@ -107,7 +107,7 @@ slow('a frozen node, a broken link, and both sides of a cut', async () => {
   for (const node of [leader, second, third]) await says(node, 'cut');
   network.isolate(leader);
   await says(leader, 'minority', `through ${leader.name}`);
-  await says(second, 'silent', englishClusterHealthTexts.writes);
+  await says(second, 'silent', 'All databases take writes.');
 });
 
 slow('a silent disk, a failing disk, and another secret', async (context) => {
@@ -159,7 +159,7 @@ slow('a region that is silent, and one without a majority', async () => {
   await expect.poll(() => regionViewOf(n2)).toMatchObject({ nodes: [{ kind: 'voter' }, { kind: 'voter' }] });
   await prepared([n1, n2, n3]);
   await n3.kill();
-  await says(n1, 'regionSilent', englishClusterHealthTexts.writes);
+  await says(n1, 'regionSilent', 'All databases take writes.');
   await n3.start();
   await n2.kill();
   await says(n3, 'regionMinority', 'seoul');

@@ -89,14 +89,17 @@ export class Operator {
     });
   }
 
-  /** Resolves when `tercet status` has just said "All is well". */
+  /**
+   * Resolves when `tercet status` has just said "All is well". A run leaves edits in quarantine and quotas full, which head the
+   * status only when nothing else is wrong.
+   */
   async untilWell(): Promise<void> {
     const world = this.#world;
     let attempts = 0;
     await world.eventually('the cluster recovers', async () => {
       const { members } = world.cluster;
       const { printed } = await this.run(runStatusCommand, members[attempts++ % members.length]!);
-      return printed.startsWith('All is well') ? undefined : printed;
+      return /^(All is well|Edits wait in the quarantine|The quota of)/.test(printed) ? undefined : printed;
     });
     world.say('All is well');
   }

@@ -2,10 +2,15 @@
  * Diagnoses a cluster from the status reports of its nodes, for the health summary of the console and of `tercet
  * status`. It lists all problems, the most urgent first, and a cause before its consequences: two full disks come
  * before the majority that they cost.
+ *
+ * Status, metrics, alerts and the console agree, because all four have their findings from the two tables of this file. A new
+ * row is in the metric `tercet_finding` at once, and so in a rule of docs/alerts.yml. The compiler asks for its sentences, and
+ * health-summary.test.ts for a situation in which all four name it. The keys are the metric's labels, so they never change.
  */
 
 import { diskErrorCodeFromMessage } from '../errors/error-messages.ts';
 import type { DiskErrorCode } from '../errors/errors.ts';
+import { acknowledgingDisksOf } from './acknowledging-disks.ts';
 import {
   lastBackupPointsOf,
   type NodeWithStatusReport,
@@ -15,7 +20,7 @@ import {
   writableClusterNodes,
 } from './observed-cluster-state.ts';
 import type { ClusterOverviewNode, DatabaseCountAndNames, WriteAckRequirement } from './overview.ts';
-import type { ReplicaShortfalls } from './replica-shortfalls.ts';
+import { type ReplicaShortfalls, unionOfDatabases } from './replica-shortfalls.ts';
 
 /** The facts that a sentence may name. */
 export interface HealthFindingDetails {
@@ -115,6 +120,18 @@ const rules = {
     const members = [...view.nodes, ...answering.flatMap(({ cluster }) => cluster.region?.nodes ?? [])];
     return detailsOfNodes(members.filter(({ lag_ms: lagMs }) => (lagMs ?? 0) > healthyReplicationLagMsMax));
   },
+  notReady: ({ answering, group, regions }) => {
+    // The rules above name the causes of these checks.
+    const named = ['store', 'membership', 'data'];
+    if (group.leader === undefined) named.push('leader');
+    const reasonOf = ({ health, region }: NodeWithStatusReport) => {
+      const isRegionUnled = regions.some(({ leader, name }) => name === region && leader === undefined);
+      const failed = Object.entries(health?.not_ready ?? {});
+      return failed.find(([check]) => !named.includes(check) && !(check === 'region' && isRegionUnled))?.[1];
+    };
+    const unready = answering.filter(reasonOf);
+    return unready[0] && detailsOfNodes(unready, reasonOf(unready[0]));
+  },
   leftBehind: ({ view: { left_behind: nodes } }) => nodes.length > 0 && { nodes },
   copying: ({ answering, silent, view }) => {
     const away = [...silent.flatMap(({ name, region }) => [name, region]), ...view.left_behind];
@@ -139,6 +156,10 @@ const rules = {
   },
   missingDocuments: nodesWhere(({ health }) => health?.missing_documents),
   bucketUnused: bucketRule(['waiting', 'paused', 'foreign']),
+  backupDamaged: (state) => {
+    const point = lastBackupPointsOf(state).find(({ verified }) => verified?.damaged);
+    return point && { nodes: [], other: point.target, silentMs: point.verified?.age_ms };
+  },
   backupOverdue: (state) => {
     const late = lastBackupPointsOf(state).find(({ overdue }) => overdue);
     return late && { nodes: [], other: late.target, silentMs: late.age_ms };
@@ -164,9 +185,25 @@ const rules = {
     const isKnown = state.silent.length === 0 && state.answering.every(({ health }) => health !== undefined);
     return isKnown && lacking.length === 0 && newSecrets.size === 1 && detailsOfNodes(rotating);
   },
+  // These two may wait for one database's people for days, and must not push another finding from the headline.
+  quarantine: databasesRule('quarantined'),
+  quotaReached: databasesRule('full'),
 } satisfies Record<string, Rule>;
 
-export type HealthProblemCause = keyof typeof rules;
+/** States that somebody may have chosen, and that the operator should know of. They leave "All is well" standing. */
+const noticeRules = {
+  twoVoters: ({ group }) => group.electors.length === 2 && { nodes: [] },
+  oneCopy: shortfallRule('one_copy'),
+  localOnly: shortfallRule('local'),
+  oneDisk: (state) => {
+    const rows = acknowledgingDisksOf(state).filter(({ disks }) => disks === 1);
+    const hasMoreDisks = state.view.nodes.filter(({ kind }) => kind === 'voter').length > 1;
+    return hasMoreDisks && rows.length > 0 && { nodes: [], databases: unionOfDatabases(rows) };
+  },
+  writesRefused: databasesRule('refusing'),
+} satisfies Record<string, Rule>;
+
+export type HealthProblemCause = keyof typeof rules | keyof typeof noticeRules;
 export type HealthFinding = HealthFindingDetails & { readonly cause: HealthProblemCause };
 
 /** These causes follow from any more urgent one about the same nodes. */
@@ -202,6 +239,16 @@ export function diagnoseCluster(state: ObservedClusterState, shortfalls: Replica
     if (nodes.length > 0 || found.nodes.length === 0) findings.push({ ...found, nodes, cause });
   }
   return findings;
+}
+
+export function findHealthNotices(
+  state: ObservedClusterState,
+  shortfalls: ReplicaShortfalls,
+): readonly HealthFinding[] {
+  return (Object.entries(noticeRules) as [HealthProblemCause, Rule][]).flatMap(([cause, rule]) => {
+    const found = rule(state, shortfalls);
+    return found ? [{ ...found, cause }] : [];
+  });
 }
 
 export function isDiskSpaceLow(space: { readonly free_bytes: number; readonly size_bytes: number }): boolean {
@@ -252,6 +299,15 @@ function shortfallRule(
 ): Rule {
   return (state, { [kind]: shortfall }) =>
     shortfall.databases > 0 && { nodes: blamed?.(state) ?? shortfall.missing, databases: shortfall };
+}
+
+/** Names the databases that any node reports, and those nodes. */
+function databasesRule(key: 'full' | 'quarantined' | 'refusing'): Rule {
+  return ({ answering }) => {
+    const reporting = answering.filter(({ health }) => health?.[key]?.databases);
+    const databases = unionOfDatabases(reporting.map(({ health }) => health![key]!));
+    return reporting.length > 0 && { nodes: nodeNamesOf(reporting), databases };
+  };
 }
 
 function bucketRule(states: readonly string[]): Rule {

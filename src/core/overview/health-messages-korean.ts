@@ -138,6 +138,10 @@ export const koreanClusterHealthTexts: ClusterHealthTexts = {
       `${nodes} 노드가 리더보다 뒤처져 있습니다.`,
       '지연이 늘어나면 디스크, 부하, 네트워크를 확인하세요.',
     ],
+    notReady: ({ nodes, other }) => [
+      `${nodes} 노드가 로드 밸런서의 요청을 받을 준비가 되지 않았습니다(${other}).`,
+      '계속되면 노드 사이의 네트워크를 확인하세요. `/readyz?verbose` 요청으로 모든 검사 항목을 볼 수 있습니다.',
+    ],
     copying: ({ nodes, other }) => [
       `${other}에서 ${nodes} 노드로 가는 복제가 밀려 있습니다.`,
       '지연이 늘어나면 둘 사이의 네트워크를 확인하세요.',
@@ -153,6 +157,10 @@ export const koreanClusterHealthTexts: ClusterHealthTexts = {
     missingDocuments: ({ nodes }) => [
       `${nodes} 노드의 복제 작업이 일부 문서를 복사하지 못했습니다.`,
       '콘솔이나 `/_scheduler/docs`, 또는 그 노드의 `/_scheduler/jobs`에서 문서를 확인하세요. 원인을 없애면 노드가 스스로 다시 시도합니다. 직접 시작한 복제에서는 `selector`로 그 문서를 제외할 수 있습니다.',
+    ],
+    backupDamaged: ({ other, since }) => [
+      `${since}에 ${other} 백업에서 손상이 발견되었습니다.`,
+      '`tercet backup TARGET --verify --url URL` 명령이 손상된 곳을 알려 주고, 손상이 없으면 이 경고를 끝냅니다.',
     ],
     backupOverdue: ({ other, since }) => [
       `${other} 백업에 ${since} 이후 새 복구 시점이 없습니다.`,
@@ -185,6 +193,31 @@ export const koreanClusterHealthTexts: ClusterHealthTexts = {
       `모든 노드에 새 비밀 키가 있고, ${nodes} 노드는 이전 비밀 키도 받습니다.`,
       '`--old-secret-file` 없이 한 노드씩 다시 시작하세요. `--end-logins on`을 썼다면 바로, 아니면 로그인이 갱신된 뒤에 하세요.',
     ],
+    quarantine: ({ databases, nodes, only = 'DATABASE' }) => [
+      `${databases} 데이터베이스에 격리된 편집이 있습니다.`,
+      `받아들이거나 버리기 전에는 아무에게도 보이지 않습니다. ${nodes} 노드에서 \`GET /${only}/_quarantine\` 요청으로 확인하세요.`,
+    ],
+    quotaReached: ({ databases }) => [
+      `${databases} 데이터베이스가 용량 한도에 이르러 쓰기를 거부합니다.`,
+      '사용자가 문서나 첨부 파일을 지우거나, 관리자가 `bytes_max` 값을 늘리면 됩니다.',
+    ],
+    twoVoters: () => ['투표 노드 둘 중 하나만 멈춰도 과반을 잃습니다.', '세 번째 투표 노드나 위트니스를 추가하세요.'],
+    oneCopy: ({ databases, only = 'DATABASE' }) => [
+      `디스크 하나를 잃으면 ${databases} 데이터베이스(n=1)가 사라집니다.`,
+      `\`tercet switch ${only} leaderless --set n=2\` 명령으로 복제본을 추가할 수 있습니다.`,
+    ],
+    localOnly: ({ databases, only = 'DATABASE' }) => [
+      `디스크 하나를 잃으면 한 노드에만 있는 ${databases} 데이터베이스가 사라집니다.`,
+      `\`PUT /${only}?strategy=multi-leader\` 요청을 리더에 보내면 복제본이 생깁니다.`,
+    ],
+    oneDisk: ({ databases }) => [
+      `디스크 하나를 잃으면 ${databases} 데이터베이스에서 이미 확인된 쓰기가 사라질 수 있습니다.`,
+      '디스크 둘에 쓰려면 다중 리더는 노드 셋에 같은 `--region`, 리더 없는 복제는 `w=2`, 단일 리더는 `ack=semi-sync&followers=1` 설정이 필요합니다.',
+    ],
+    writesRefused: ({ databases }) => [
+      `최근 15분 사이에 검증 함수나 용량 한도가 ${databases} 데이터베이스의 쓰기를 거부했습니다.`,
+      '콘솔의 데이터베이스 페이지에서 목록을 볼 수 있습니다.',
+    ],
   },
   unreached: {
     what: '이 페이지에서 닿는 노드가 없습니다.',
@@ -195,10 +228,11 @@ export const koreanClusterHealthTexts: ClusterHealthTexts = {
     count === 1
       ? `모두 정상입니다. ${leader} 노드가 혼자 실행 중입니다.`
       : `모두 정상입니다. 노드 ${count}개가 응답하고, 리더는 ${leader}입니다.`,
-  writes: '모든 데이터베이스에 쓸 수 있습니다.',
-  writesAt: (nodes) => `${nodes} 노드를 통해 모든 데이터베이스에 쓸 수 있습니다.`,
+  allDatabases: '모든 데이터베이스',
+  withRoom: '공간이 남은 데이터베이스',
+  writes: (which) => `${which}에 쓸 수 있습니다.`,
+  writesAt: (which, nodes) => `${nodes} 노드를 통해 ${which}에 쓸 수 있습니다.`,
   hasLeader: '클러스터에 리더가 있습니다.',
-  twoVoters: '투표 노드 둘 중 하나만 멈춰도 과반을 잃습니다. 세 번째 투표 노드나 위트니스를 추가하세요.',
   noSpare: '투표 노드가 하나 더 멈추면 과반을 잃습니다.',
   unknown: '쓰기에 영향이 있는지는 다음 응답에서 알 수 있습니다.',
   outside: (node) => `${node} 노드는 클러스터의 쓰기를 받지 않습니다.`,
@@ -214,12 +248,6 @@ export const koreanClusterHealthTexts: ClusterHealthTexts = {
     lost: (databases) => `${databases} 데이터베이스에 이전 문서가 없습니다.`,
     restoring: (databases) =>
       `${databases} 데이터베이스에 빠진 문서가 있을 수 있고, 복원이 새로 만든 데이터베이스는 사용자가 쓸 수 없습니다.`,
-  },
-  singleCopy: {
-    one_copy: (databases, only = 'DATABASE') =>
-      `디스크 하나를 잃으면 ${databases} 데이터베이스(n=1)가 사라집니다. \`tercet switch ${only} leaderless --set n=2\` 명령으로 복제본을 추가할 수 있습니다.`,
-    local: (databases, only = 'DATABASE') =>
-      `디스크 하나를 잃으면 한 노드에만 있는 ${databases} 데이터베이스가 사라집니다. \`PUT /${only}?strategy=multi-leader\` 요청을 리더에 보내면 복제본이 생깁니다.`,
   },
   unconfirmed: (database, more) =>
     `${database}${more > 0 ? ` 외 ${more}개` : ''} 데이터베이스의 쓰기를 확인해 줄 노드가 모자랍니다.`,

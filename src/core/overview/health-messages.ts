@@ -136,6 +136,10 @@ const causes: Readonly<Record<HealthProblemCause, (values: MessageValues) => rea
     ],
     diskLow: ({ nodes }) => [`The disk is almost full on ${nodes}.`, 'Make room, or compact databases.'],
     lagging: (values) => [`${is(values)} behind the leader.`, 'If the lag grows, check disk, load and network.'],
+    notReady: (values) => [
+      `${is(values)} not ready for a load balancer: ${values.other}.`,
+      'If that lasts, check the network between the nodes. `/readyz?verbose` lists all checks.',
+    ],
     copying: ({ nodes, other }) => [
       `${nodes} is behind in copying from ${other}.`,
       'If the lag grows, check the network between them.',
@@ -151,6 +155,10 @@ const causes: Readonly<Record<HealthProblemCause, (values: MessageValues) => rea
     missingDocuments: ({ nodes }) => [
       `A replication on ${nodes} could not copy some documents.`,
       'The console names them, and so does `/_scheduler/docs`, or `/_scheduler/jobs` of that node. Remove the cause: the node tries them again by itself. A replication that you started can leave them out with a `selector`.',
+    ],
+    backupDamaged: ({ other, since }) => [
+      `The backup in ${other} was found damaged at ${since}.`,
+      '`tercet backup TARGET --verify --url URL` names the damage, and ends this warning when it finds none.',
     ],
     backupOverdue: ({ other, since }) => [
       `The backup in ${other} has had no point since ${since}.`,
@@ -189,6 +197,31 @@ const causes: Readonly<Record<HealthProblemCause, (values: MessageValues) => rea
       `All nodes have the new secret, and the old one still counts on ${nodes}.`,
       `Restart ${nodes} without \`--old-secret-file\`, one node after the other: at once with \`--end-logins on\`, otherwise when logins have been renewed.`,
     ],
+    quarantine: ({ databases, nodes, only = 'DATABASE' }) => [
+      `Edits wait in the quarantine of ${databases}.`,
+      `Nobody sees them until you accept or discard them: \`GET /${only}/_quarantine\` on ${nodes}.`,
+    ],
+    quotaReached: ({ databases }) => [
+      `The quota of ${databases} is used up, and refuses writes.`,
+      'Its users can delete documents or attachments, or you can raise `bytes_max`.',
+    ],
+    twoVoters: () => ['The cluster needs both of its voters.', 'Add a third one, or a witness.'],
+    oneCopy: ({ databases, only = 'DATABASE' }) => [
+      `One lost disk would destroy ${databases} (n=1).`,
+      `\`tercet switch ${only} leaderless --set n=2\` adds a copy.`,
+    ],
+    localOnly: ({ databases, only = 'DATABASE' }) => [
+      `One lost disk would destroy ${databases} (on one node only).`,
+      `\`PUT /${only}?strategy=multi-leader\` at the leader adds copies.`,
+    ],
+    oneDisk: ({ databases }) => [
+      `One lost disk can take acknowledged writes of ${databases} with it.`,
+      'For a second disk, multi-leader needs the same `--region` on three nodes, leaderless `w=2`, and single-leader `ack=semi-sync&followers=1`.',
+    ],
+    writesRefused: ({ databases }) => [
+      `Writes to ${databases} were refused in the last 15 minutes, by a validation function or the quota.`,
+      "The database's page in the console lists them.",
+    ],
   };
 
 export const englishClusterHealthTexts = {
@@ -200,10 +233,11 @@ export const englishClusterHealthTexts = {
   },
   well: (count: number, leader: string): string =>
     count === 1 ? `All is well: ${leader} runs alone.` : `All is well: ${count} nodes answer, and ${leader} leads.`,
-  writes: 'All databases take writes.',
-  writesAt: (nodes: string) => `All databases take writes through ${nodes}.`,
+  allDatabases: 'All databases',
+  withRoom: 'Databases with room',
+  writes: (which: string) => `${which} take writes.`,
+  writesAt: (which: string, nodes: string) => `${which} take writes through ${nodes}.`,
   hasLeader: 'The cluster has a leader.',
-  twoVoters: 'The cluster needs both of its voters: add a third one, or a witness.',
   noSpare: 'No further voter may fail.',
   unknown: 'The next answer will show whether writes are affected.',
   outside: (node: string) => `${node} takes no writes for the cluster.`,
@@ -219,12 +253,6 @@ export const englishClusterHealthTexts = {
     lost: (databases: string) => `Earlier documents are missing from ${databases}.`,
     restoring: (databases: string) =>
       `Documents may be missing from ${databases}, and a database that the restore has created refuses its users.`,
-  },
-  singleCopy: {
-    one_copy: (databases: string, only = 'DATABASE') =>
-      `One lost disk would destroy ${databases} (n=1): \`tercet switch ${only} leaderless --set n=2\` adds a copy.`,
-    local: (databases: string, only = 'DATABASE') =>
-      `One lost disk would destroy ${databases} (on one node only): \`PUT /${only}?strategy=multi-leader\` at the leader adds copies.`,
   },
   unconfirmed: (database: string, more: number) =>
     `Too few nodes are in reach to confirm writes to ${database}${more > 0 ? ` and ${more} more` : ''}.`,

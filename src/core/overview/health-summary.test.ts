@@ -1,8 +1,10 @@
 import { expect, test } from 'vitest';
+import { alertsOfCause, findingAlertRules } from '../../../test/support/alert-rules.ts';
+import { findingLabelsOf } from './finding-labels.ts';
 import { englishClusterHealthTexts } from './health-messages.ts';
 import { koreanClusterHealthTexts } from './health-messages-korean.ts';
 import { type ClusterHealthSummary, summarizeClusterHealth } from './health-summary.ts';
-import type { ClusterOverviewNode, NodeHealth } from './overview.ts';
+import type { ClusterOverview, ClusterOverviewNode, NodeHealth } from './overview.ts';
 import type { ClusterStatusResponse } from './status-responses.ts';
 
 /** How a node differs from a healthy one in a cluster of three that n1 leads. */
@@ -34,9 +36,12 @@ function nodeOf(name: string, { health, silent, ...change }: Change): ClusterOve
   return { ...known, answers: true, cluster, health: { ...healthy, ...health } };
 }
 
+function overviewOf(changes: Changes): ClusterOverview {
+  return { node: 'n2', at: '', nodes: names.map((name) => nodeOf(name, { ...changes.all, ...changes[name] })) };
+}
+
 function askN2(changes: Changes, words = englishClusterHealthTexts): ClusterHealthSummary {
-  const nodes = names.map((name) => nodeOf(name, { ...changes.all, ...changes[name] }));
-  return summarizeClusterHealth({ node: 'n2', at: '', nodes }, words, (milliseconds) => `T-${milliseconds}`);
+  return summarizeClusterHealth(overviewOf(changes), words, (milliseconds) => `T-${milliseconds}`);
 }
 
 const dead = { silent: {} };
@@ -60,8 +65,14 @@ const writes = 'All databases take writes.';
 const notHere = 'Single-leader databases take no writes or linearizable reads through n2.';
 const unconfirmed = 'Too few nodes are in reach to confirm writes to ledger and 2 more.';
 
-const lastPoint = (overdue: boolean) => ({
-  health: { backups: [{ target: '/backups', age_ms: 900_000, complete: true, overdue }] },
+const lastPoint = (overdue: boolean, damaged = false) => ({
+  health: {
+    backups: [{ target: '/backups', age_ms: 900_000, complete: true, overdue, verified: { age_ms: 5, damaged } }],
+  },
+});
+const failing = (check: string) => ({ health: { not_ready: { [check]: 'it waits' } } });
+const onDisks = (disks: number) => ({
+  health: { acknowledging_disks: [{ ...carts, strategy: 'multi-leader', disks } as const] },
 });
 
 const table: readonly (readonly [
@@ -154,8 +165,8 @@ const table: readonly (readonly [
   ['ownerRemoved', 'warn', { n3: { filling: 'Add a node that takes the place of n4' } }, 'Add a node'],
   ['idle', 'warn', { n3: empty }, 'n3 is not taking part'],
   ['well', 'good', { all: placed(names) }, writes],
-  ['well', 'good', { all: placed(['n1'], { r: 1 }) }, 'One lost disk would destroy carts and 899 more (n=1)'],
-  ['well', 'good', { n3: { health: { local: carts } } }, 'carts and 899 more (on one node only)'],
+  ['oneCopy', 'good', { all: placed(['n1'], { r: 1 }) }, 'One lost disk would destroy carts and 899 more (n=1)'],
+  ['localOnly', 'good', { n3: { health: { local: carts } } }, 'carts and 899 more (on one node only)'],
   ['silent', 'warn', { all: placed(names), n3: dead }, writes],
   ['silent', 'bad', { all: placed(['n2', 'n3']), n3: dead }, 'Reads of carts and 899 more fail.'],
   ['unreachable', 'bad', { all: placed(['n4'], { r: 1 }) }, 'Bring back n4'],
@@ -169,14 +180,14 @@ const table: readonly (readonly [
   ['lost', 'bad', { n3: { health: { lost: carts } } }, '--database NAME --replace` for each database.'],
   ['lost', 'bad', { n3: { health: { lost: { databases: 1, names: ['a-1'] } } } }, '--database a-1 --replace`.'],
   ['lost', 'bad', { n3: { health: { lost: { databases: 1, names: ['a$(b)'] } } } }, '--database NAME'],
-  ['well', 'good', { n3: { health: { local: { databases: 1, names: ['a-1'] } } } }, '`PUT /a-1?'],
+  ['localOnly', 'good', { n3: { health: { local: { databases: 1, names: ['a-1'] } } } }, '`PUT /a-1?'],
   [
     'well',
     'good',
     { all: { health: { restoring: { databases: 0, names: [] } } }, n3: { applied: 0, health: { restoring: carts } } },
     writes,
   ],
-  ['well', 'good', { n1: { nodes: members.with(2, { ...members[2]!, kind: 'learner' }) } }, 'both of its voters'],
+  ['twoVoters', 'good', { n1: { nodes: members.with(2, { ...members[2]!, kind: 'learner' }) } }, 'both of its voters'],
   ['lagging', 'warn', { n1: { nodes: members.with(2, { ...members[2]!, lag_ms: 6_000 }) } }, 'n3 is behind'],
   ['copying', 'warn', { n1: behind('oregon') }, 'oregon'],
   ['tooFewNodes', 'bad', { all: needing({ ...ledger, followers: 3 }) }, unconfirmed],
@@ -208,13 +219,23 @@ const table: readonly (readonly [
   ['newSecretMissing', 'warn', { all: secrets('a'), n1: secrets('a', 'b') }, 'n2, n3 have not got'],
   ['newSecretsDiffer', 'warn', { all: secrets('a', 'b'), n3: secrets('b', 'a') }, 'n2 b, n3 a'],
   ['oldSecretAccepted', 'warn', { all: secrets('a', 'b'), n1: secrets('b') }, 'still counts on n2, n3'],
+  ['notReady', 'warn', { n3: failing('peers') }, 'n3 is not ready for a load balancer: it waits.'],
+  ['notReady', 'warn', { n3: failing('leader') }, 'n3 is not ready'],
+  ['backupDamaged', 'warn', { all: lastPoint(false, true) }, 'in /backups was found damaged at T-5.'],
+  ['quarantine', 'warn', { n3: { health: { quarantined: carts } } }, '_quarantine` on n3.'],
+  ['quotaReached', 'warn', { n1: { health: { full: carts } } }, 'refuses writes. Databases with room take writes.'],
+  ['writesRefused', 'good', { n1: { health: { refusing: carts } } }, 'Writes to carts and 899 more were refused'],
+  ['well', 'good', { all: onDisks(2) }, writes],
+  ['oneDisk', 'good', { all: onDisks(2), n3: onDisks(1) }, 'acknowledged writes of carts and 899 more'],
 ];
 
-const textOf = ({ action, effect, what }: ClusterHealthSummary) => `${what} ${effect} ${action}`;
+const textOf = ({ action, effect, notices, what }: ClusterHealthSummary) =>
+  [what, effect, action, ...notices.flatMap((notice) => [notice.what, notice.action])].join(' ');
 
 test.each(table)('says %s in the tone %s (row %#)', (cause, tone, changes, says) => {
   const [inEnglish, inKorean] = [askN2(changes), askN2(changes, koreanClusterHealthTexts)];
-  expect(inEnglish).toMatchObject({ cause, tone });
+  const headline = inEnglish.cause === 'well' ? (inEnglish.notices[0] ?? inEnglish) : inEnglish;
+  expect([headline.cause, inEnglish.tone]).toEqual([cause, tone]);
   expect(textOf(inEnglish)).toContain(says);
   for (const part of [inKorean.what, inKorean.effect]) expect(part).toMatch(/니다/);
   const named = (summary: ClusterHealthSummary) => new Set(textOf(summary).match(/`.*?`|\bn\d\b|T-\d+/g));
@@ -225,11 +246,36 @@ test('the table has every cause', () => {
   expect(table.map(([cause]) => cause)).toEqual(expect.arrayContaining(Object.keys(englishClusterHealthTexts.causes)));
 });
 
+test.each(table)(
+  'the metric has the findings of status and the console, each with one alert: %s (row %#)',
+  (...row) => {
+    const [summary, labels] = [askN2(row[2]), findingLabelsOf(overviewOf(row[2]))];
+    const said = [summary, ...summary.others, ...summary.notices]
+      .map(({ cause }) => cause)
+      .filter((cause) => cause !== 'well' && cause !== 'unreached');
+    expect([...new Set(labels.map(({ cause }) => cause))]).toEqual(said);
+    // Prometheus refuses a sample that comes twice.
+    expect(new Set(labels.map((each) => JSON.stringify(each))).size).toBe(labels.length);
+    for (const cause of said) expect(alertsOfCause(cause)).toHaveLength(1);
+  },
+);
+
+test('alerts name only causes that exist', () => {
+  const named = findingAlertRules.flatMap(({ causes }) => causes);
+  expect(named.filter((cause) => !(cause in englishClusterHealthTexts.causes))).toEqual([]);
+});
+
+test('a notice stands beside a fault', () => {
+  const { cause, notices } = askN2({ all: onDisks(1), n3: dead });
+  expect([cause, ...notices.map((notice) => notice.cause)]).toEqual(['silent', 'oneDisk']);
+});
+
 test('a second fault is named too, and the consequences of the first are not', () => {
   const lagging = { nodes: members.with(2, { ...members[2]!, lag_ms: 6_000 }) };
   const { cause, others } = askN2({ n1: lagging, n2: { health: { damaged_values: 1 } }, n3: dead });
   expect([cause, ...others.map((other) => other.cause)]).toEqual(['silent', 'damaged']);
-  expect(askN2({ n1: dead }).others).toEqual([]);
+  expect(askN2({ n1: dead, all: failing('leader') }).others).toEqual([]);
+  expect(askN2({ n3: { filling: 'empty', ...failing('data') } }).others).toEqual([]);
   expect(askN2({ all: secrets('a', 'b'), n3: dead }).others).toEqual([]);
   expect(askN2({ n1: { disk: 'read-only: disk_full' } })).toMatchObject({ tone: 'bad', others: [] });
   expect(askN2({ n3: { ...disk('disk_full'), ...behind('n1') } }).others).toEqual([]);

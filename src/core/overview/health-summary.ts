@@ -8,7 +8,7 @@
  * 2. The effect comes from the whole situation and not from the cause, so it stays true when faults come together.
  */
 
-import { diagnoseCluster, type HealthFinding, type HealthProblemCause } from './health-findings.ts';
+import { diagnoseCluster, findHealthNotices, type HealthFinding, type HealthProblemCause } from './health-findings.ts';
 import type { ClusterHealthTexts } from './health-messages.ts';
 import {
   nodeNamesOf,
@@ -33,6 +33,10 @@ export interface ClusterHealthSummary extends HealthAdvice {
   readonly effect: string;
   /** Less urgent causes. */
   readonly others: readonly HealthAdvice[];
+  /** No faults, so they count for neither `cause` nor `tone`. */
+  readonly notices: readonly HealthAdvice[];
+  /** The facts behind all these sentences, for the metrics. */
+  readonly findings: readonly HealthFinding[];
 }
 
 /** Gives the time of day that was so many milliseconds before the overview. */
@@ -41,6 +45,9 @@ type TimeBefore = (milliseconds: number) => string;
 /** The asked node stands outside of the cluster, so the rest of its view says nothing. */
 const outside: readonly HealthAdvice['cause'][] = ['removed', 'notAdded', 'founding'];
 
+/** Writes fail, and no rule says why. */
+const unexplained: HealthFinding = { cause: 'electing', nodes: [] };
+
 /** @param overview undefined when no node answers */
 export function summarizeClusterHealth(
   overview: ClusterOverview | undefined,
@@ -48,28 +55,39 @@ export function summarizeClusterHealth(
   timeBefore: TimeBefore,
 ): ClusterHealthSummary {
   const state = overview && observedClusterStateOf(overview);
-  if (state === undefined) return { cause: 'unreached', tone: 'bad', ...messages.unreached, others: [] };
+  if (state === undefined)
+    return { cause: 'unreached', tone: 'bad', ...messages.unreached, others: [], notices: [], findings: [] };
   const shortfalls = findReplicaShortfalls(state);
-  const findings = diagnoseCluster(state, shortfalls);
-  const [first, ...others] = findings.map((finding) => adviceOf(finding, messages, timeBefore));
   const failures = [
     ...failingWritesOf(state, messages),
     ...failingReadsOf(shortfalls, messages),
     ...incompleteOf(shortfalls, messages),
   ];
-  if (first === undefined && failures.length === 0) {
-    const what = messages.well(state.answering.length, state.view.node);
-    const votes = state.group.electors.length === 2 ? [messages.twoVoters] : [];
-    const action = [...votes, ...singleCopiesOf(shortfalls, messages)].join(' ');
-    return { cause: 'well', tone: 'good', what, effect: writeAvailabilityOf(state, messages), action, others };
-  }
-  const advice = first ?? adviceOf({ cause: 'electing', nodes: [] }, messages, timeBefore);
-  if (outside.includes(advice.cause))
-    return { ...advice, tone: 'bad', effect: messages.outside(state.asked.name), others: [] };
-  if (advice.cause === 'split') return { ...advice, tone: 'bad', effect: messages.apart, others };
-  if (failures.length === 0) return { ...advice, tone: 'warn', effect: writeAvailabilityOf(state, messages), others };
-  if (advice.cause === 'late') return { ...advice, tone: 'warn', effect: messages.unknown, others: [] };
-  return { ...advice, tone: 'bad', effect: [...failures, ...remainingWritesOf(state, messages)].join(' '), others };
+  const diagnosed = diagnoseCluster(state, shortfalls);
+  const [first = failures.length > 0 ? unexplained : undefined, ...rest] = diagnosed;
+  const { effect, isRestUnknown = false, tone } = toneAndEffectOf(state, first?.cause, failures, messages);
+  const [others, notices] = isRestUnknown ? [[], []] : [rest, findHealthNotices(state, shortfalls)];
+  const advise = (finding: HealthFinding) => adviceOf(finding, messages, timeBefore);
+  const well = { cause: 'well', what: messages.well(state.answering.length, state.view.node), action: '' } as const;
+  return {
+    ...(first === undefined ? well : advise(first)),
+    ...{ tone, effect, others: others.map(advise), notices: notices.map(advise) },
+    findings: [...(first === undefined ? [] : [first]), ...others, ...notices],
+  };
+}
+
+function toneAndEffectOf(
+  state: ObservedClusterState,
+  cause: HealthProblemCause | undefined,
+  failures: readonly string[],
+  messages: ClusterHealthTexts,
+): Pick<ClusterHealthSummary, 'effect' | 'tone'> & { readonly isRestUnknown?: true } {
+  if (cause === undefined) return { tone: 'good', effect: writeAvailabilityOf(state, messages) };
+  if (outside.includes(cause)) return { tone: 'bad', effect: messages.outside(state.asked.name), isRestUnknown: true };
+  if (cause === 'split') return { tone: 'bad', effect: messages.apart };
+  if (failures.length === 0) return { tone: 'warn', effect: writeAvailabilityOf(state, messages) };
+  if (cause === 'late') return { tone: 'warn', effect: messages.unknown, isRestUnknown: true };
+  return { tone: 'bad', effect: [...failures, ...remainingWritesOf(state, messages)].join(' ') };
 }
 
 function adviceOf(finding: HealthFinding, messages: ClusterHealthTexts, timeBefore: TimeBefore): HealthAdvice {
@@ -120,15 +138,6 @@ function incompleteOf(shortfalls: ReplicaShortfalls, messages: ClusterHealthText
     .map((kind) => messages.incomplete[kind](formatDatabaseNames(shortfalls[kind], messages.more)));
 }
 
-/** A single copy that somebody has asked for is no fault, but the operator should know of it. */
-function singleCopiesOf(shortfalls: ReplicaShortfalls, messages: ClusterHealthTexts): readonly string[] {
-  return (['one_copy', 'local'] as const)
-    .filter((kind) => shortfalls[kind].databases > 0)
-    .map((kind) =>
-      messages.singleCopy[kind](formatDatabaseNames(shortfalls[kind], messages.more), onlyNameOf(shortfalls[kind])),
-    );
-}
-
 /** The writes that go on without a leader of the cluster. */
 function remainingWritesOf(state: ObservedClusterState, messages: ClusterHealthTexts): readonly string[] {
   const { asked, catalog, group, regions } = state;
@@ -145,6 +154,8 @@ function writeAvailabilityOf(state: ObservedClusterState, messages: ClusterHealt
     ({ cluster }) => !cluster.filling && cluster.leader === group.leader,
   );
   if (ready.length === 0) return messages.hasLeader;
-  const writes = ready.length < keepers.length ? messages.writesAt(nodeNamesOf(ready).join(', ')) : messages.writes;
+  const which = answering.some(({ health }) => health?.full?.databases) ? messages.withRoom : messages.allDatabases;
+  const writes =
+    ready.length < keepers.length ? messages.writesAt(which, nodeNamesOf(ready).join(', ')) : messages.writes(which);
   return group.spare === 0 && group.missing.length > 0 ? `${writes} ${messages.noSpare}` : writes;
 }

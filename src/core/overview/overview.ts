@@ -81,6 +81,21 @@ export interface NodeHealth {
   readonly lost?: DatabaseCountAndNames;
   /** The last point in each target of a continuous backup. Absent: none. */
   readonly backups?: readonly LastBackupPoint[];
+  /** The checks of `/readyz` that fail, with their reasons. Nodes before 0.6.0 send neither this nor the fields below. */
+  readonly not_ready?: Readonly<Record<string, string>>;
+  /** The databases with revisions in this node's quarantine. */
+  readonly quarantined?: DatabaseCountAndNames;
+  /** The databases whose quota has refused a write here within a day, and is still used up. */
+  readonly full?: DatabaseCountAndNames;
+  /** The other databases in which a validation function or the quota has refused a write here within a quarter of an hour. */
+  readonly refusing?: DatabaseCountAndNames;
+  readonly acknowledging_disks?: readonly DatabasesWithSameDiskCount[];
+}
+
+/** So many disks at least have a write to these databases when the reporting node acknowledges it. */
+export interface DatabasesWithSameDiskCount extends DatabaseCountAndNames {
+  readonly strategy: ReplicationStrategyName;
+  readonly disks: number;
 }
 
 export interface LastBackupPoint {
@@ -89,6 +104,8 @@ export interface LastBackupPoint {
   /** Whether the point lacks nothing. */
   readonly complete: boolean;
   readonly overdue: boolean;
+  /** The last `--verify` of the target that the cluster knows of. */
+  readonly verified?: { readonly age_ms: number; readonly damaged: boolean } | undefined;
 }
 
 export interface DatabaseCountAndNames {

@@ -71,7 +71,7 @@ export function findReplicaShortfalls(state: ObservedClusterState): ReplicaShort
     ...found,
     local: voters > 1 ? onOneNode(answering) : none,
     restoring: { ...none, ...latestOf(answering, 'restoring') },
-    lost: lostOnAnyNode(answering),
+    lost: { ...none, ...unionOfDatabases(answering.flatMap(({ health }) => health?.lost ?? [])) },
   };
 }
 
@@ -138,11 +138,10 @@ function onOneNode(answering: readonly NodeWithStatusReport[]): Shortfall {
 }
 
 /** Several nodes may report one database, and each names only the first few. So a large number is a lower bound. */
-function lostOnAnyNode(answering: readonly NodeWithStatusReport[]): Shortfall {
-  const reported = answering.flatMap(({ health }) => health?.lost ?? []);
+export function unionOfDatabases(reported: readonly DatabaseCountAndNames[]): DatabaseCountAndNames {
   const names = [...new Set(reported.flatMap((each) => each.names))].sort();
   const databases = Math.max(names.length, ...reported.map((each) => each.databases));
-  return { ...none, databases, names: names.slice(0, listedDatabaseNamesMax) };
+  return { databases, names: names.slice(0, listedDatabaseNamesMax) };
 }
 
 function mergeShortfalls(left: Shortfall, right: Shortfall): Shortfall {

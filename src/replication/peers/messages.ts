@@ -126,6 +126,8 @@ export const peerMessageRegistry = {
   report: { kind: 110, form: 'request', body: 'json', by: 'overview/overview-collector.ts' },
   /** A node asks another one to record the steps of a document, and later for that record. */
   trace: { kind: 111, form: 'request', body: 'json', by: 'traces/write-tracer.ts' },
+  /** Asks for the writes to one database that a node has refused lately. */
+  refusals: { kind: 119, form: 'request', body: 'json', by: 'overview/refusal-collector.ts' },
 
   /** Asks for the next records of a replica whose database changes its strategy. */
   replicaCopyStream: { kind: 120, form: 'request', body: 'mixed', by: 'wiring/switch-copying.ts' },

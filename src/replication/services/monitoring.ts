@@ -2,8 +2,10 @@
 
 import type { ClusterEvent } from '../../core/overview/events.ts';
 import type { ClusterOverview } from '../../core/overview/overview.ts';
+import type { DatabaseRefusalsResponse } from '../../core/overview/refusals.ts';
 import type { ReplicaShortfalls } from '../../core/overview/replica-shortfalls.ts';
 import type { TracedDocument, WriteTrace, WriteTraceStep } from '../../core/traces/trace.ts';
+import type { Database } from '../../storage/database/database.ts';
 
 export const listedAckPoliciesDefault = 1_000;
 
@@ -34,6 +36,7 @@ export interface ClusterMonitoringService {
   overview(options: NodeStatusReportOptions): Promise<ClusterOverview>;
   /** The databases that cannot be read or lack copies, by a fresh overview. */
   shortfalls(): Promise<ReplicaShortfalls | undefined>;
+  refusals(database: Database): Promise<DatabaseRefusalsResponse>;
   readonly events: ClusterEventFeed;
   /** Looks for changes that no part of the node announces. */
   poll(): void;

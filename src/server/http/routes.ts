@@ -13,12 +13,14 @@ import {
   handleForgetBackupTarget,
   handleListBackupTargets,
   handleReportBackupPoint,
+  handleReportBackupVerification,
 } from './endpoints/backup-targets.ts';
 import { handleBucketMaintenance } from './endpoints/bucket-maintenance.ts';
 import { handleBulkGet } from './endpoints/bulk-reading.ts';
 import { handleBulkDocs } from './endpoints/bulk-writing.ts';
 import { handleChangesFeed } from './endpoints/changes.ts';
 import { handleClusterPostRequest, handleDeleteClusterNode, handleGetClusterStatus } from './endpoints/cluster.ts';
+import { handleListWriteRefusals } from './endpoints/cluster-monitoring.ts';
 import { handleIssueEditorToken, handleLiveEditing } from './endpoints/collaborate.ts';
 import { handleListConflicts, handleResolveConflict } from './endpoints/conflicts.ts';
 import { handleConsoleAssets, handleFauxtonRedirect } from './endpoints/console.ts';
@@ -191,6 +193,7 @@ export const httpRoutes: HttpRouteTable = {
         '': { GET: handleGetBackup, POST: handleConfirmBackup },
         changes: { POST: handleBackupChanges },
         targets: { GET: handleListBackupTargets, POST: handleReportBackupPoint, DELETE: handleForgetBackupTarget },
+        verified: { POST: handleReportBackupVerification },
       }),
     ],
     ['_attachments', server('admin', { GET: handleBucketMaintenance, POST: handleBucketMaintenance })],
@@ -254,6 +257,7 @@ export const httpRoutes: HttpRouteTable = {
     ['_purge', database('server_admin', { POST: handlePurge })],
     ['_restore', database('server_admin', { POST: handleRestoreFromBackup, PUT: handleRestoreChunkUpload })],
     ['_quarantine', database('database_admin', { GET: handleListQuarantinedRevs, POST: handleDecideQuarantinedRevs })],
+    ['_refusals', database('database_admin', { GET: handleListWriteRefusals })],
     ['_conflicts', database('list', { GET: handleListConflicts, POST: handleResolveConflict })],
     ['_collaborate', database('document', { GET: handleLiveEditing, POST: handleIssueEditorToken })],
     ['_graves', database('document', { POST: handlePullDocumentGrave })],

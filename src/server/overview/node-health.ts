@@ -2,23 +2,28 @@
 
 import type { ReplicationStrategyName } from '../../core/config/strategies.ts';
 import { TercetError } from '../../core/errors/errors.ts';
+import { countDisksOfLoggedWrite } from '../../core/overview/acknowledging-disks.ts';
 import type {
   AckRequirementWithDatabaseCount,
   DatabaseCountAndNames,
+  DatabasesWithSameDiskCount,
   DatabasesWithSameOwnerNodes,
   NodeHealth,
   WriteAckRequirement,
 } from '../../core/overview/overview.ts';
+import { isQuotaUsedUp, writeRefusers } from '../../core/overview/refusals.ts';
 import { listedDatabaseNamesMax } from '../../core/overview/replica-shortfalls.ts';
 import type { Clock } from '../../core/runtime/ports.ts';
 import { awaitWithTimeout } from '../../core/runtime/timeouts.ts';
 import type { PeerTransport } from '../../replication/peers/peer-transport.ts';
 import type { NodeServices } from '../../replication/services/node-services.ts';
+import { refusalsKeptMs } from '../../storage/database/admission/refusal-log.ts';
 import { isBackupPointOverdue, readBackupTargetsIfReadable } from '../../storage/database/backup-targets.ts';
 import type { DatabaseGroup } from '../../storage/database/census.ts';
 import { listUnfinishedRestores } from '../../storage/database/unfinished-restores.ts';
 
 const diskMsMax = 100;
+const recentRefusalMs = 900_000;
 const noDatabases: DatabaseCountAndNames = { databases: 0, names: [] };
 
 interface NodeHealthContext {
@@ -31,8 +36,12 @@ export function createNodeHealthReader({ clock, services, transport }: NodeHealt
   const { leaderless, node, replications } = services;
   let unfinishedRestores: ReadonlySet<string> = new Set();
   let space: NodeHealth['room'] = null;
-  let measuring: Promise<void> | undefined;
-  const measure = async () => {
+  let full: readonly string[] = [];
+  const measureQuotas = oneAtATime(async () => {
+    full = await findFullDatabases(services);
+  });
+  // A silent disk keeps a thread for each request, so it gets only one.
+  const measureDisk = oneAtATime(async () => {
     unfinishedRestores = await listUnfinishedRestores(services.databases).catch((error: unknown) => {
       // The status reports a failing disk by itself, and has to answer then.
       if (error instanceof TercetError) return unfinishedRestores;
@@ -40,13 +49,9 @@ export function createNodeHealthReader({ clock, services, transport }: NodeHealt
     });
     const measured = await node.diskSpace?.();
     space = measured ? { free_bytes: measured.freeBytes, size_bytes: measured.sizeBytes } : null;
-  };
+  });
   return async () => {
-    // A silent disk keeps a thread for each request, so it gets only one.
-    measuring ??= measure().finally(() => {
-      measuring = undefined;
-    });
-    await awaitWithTimeout(clock, diskMsMax, measuring);
+    await awaitWithTimeout(clock, diskMsMax, Promise.all([measureDisk(), measureQuotas()]));
     const hints = [...(leaderless?.metrics().hintsPending.values() ?? [])];
     return {
       room: space,
@@ -64,9 +69,65 @@ export function createNodeHealthReader({ clock, services, transport }: NodeHealt
       placements: placementsOf(services),
       ...incompleteIn(services, unfinishedRestores),
       ...backupsOf(services, clock.now()),
+      ...refusingIn(services, full),
+      acknowledging_disks: acknowledgingDisksAt(services),
       counted_at: new Date(clock.now()).toISOString(),
     };
   };
+}
+
+/** A call while the work runs joins that run. */
+function oneAtATime(work: () => Promise<void>): () => Promise<void> {
+  let running: Promise<void> | undefined;
+  return () => {
+    running ??= work().finally(() => {
+      running = undefined;
+    });
+    return running;
+  };
+}
+
+/** Measuring all databases would read all data, so a refusal has to point to a database first. */
+async function findFullDatabases({ databases }: NodeServices): Promise<readonly string[]> {
+  const full: string[] = [];
+  for (const name of databases.refusals.databasesRefusedBy(['quota'], refusalsKeptMs)) {
+    try {
+      const usage = await databases.get(name).admission.quotaUsage();
+      if (usage !== undefined && isQuotaUsedUp(usage)) full.push(name);
+    } catch (error) {
+      // The database was deleted meanwhile, or the disk fails, which the status reports by itself.
+      if (!(error instanceof TercetError)) throw error;
+    }
+  }
+  return full;
+}
+
+function refusingIn({ databases }: NodeServices, full: readonly string[]): Pick<NodeHealth, 'full' | 'refusing'> {
+  const isFull = new Set(full);
+  const others = databases.refusals
+    .databasesRefusedBy(writeRefusers, recentRefusalMs)
+    .filter((name) => !isFull.has(name));
+  return { full: withDatabases(noDatabases, full), refusing: withDatabases(noDatabases, others) };
+}
+
+/** Databases outside of the catalog have a finding of their own. */
+function acknowledgingDisksAt({ cluster, databases, region }: NodeServices): readonly DatabasesWithSameDiskCount[] {
+  const [ofCluster, ofRegion] = [cluster?.status().members ?? [], region?.status()?.members ?? []];
+  const disksOf = ({ ack, isOfRegion, settings }: DatabaseGroup['profile']): number => {
+    if (ack === undefined) return settings?.w ?? (isOfRegion ? countDisksOfLoggedWrite(ofRegion, 'majority') : 1);
+    return ack.policy === 'async'
+      ? 1
+      : countDisksOfLoggedWrite(ofCluster, ack.policy === 'sync' ? 'all' : ack.followers);
+  };
+  const rows = new Map<string, DatabasesWithSameDiskCount>();
+  // A node that knows no members, as while its disk fails, acknowledges nothing.
+  for (const { names, profile } of ofCluster.length === 0 ? [] : databases.census.groups()) {
+    if (!profile.isInCatalog || profile.isSystem) continue;
+    const kind = { strategy: profile.strategy, disks: disksOf(profile) };
+    const key = JSON.stringify(kind);
+    rows.set(key, { ...kind, ...withDatabases(rows.get(key) ?? noDatabases, names) });
+  }
+  return [...rows.values()];
 }
 
 function bucketOf({ bucket }: NodeServices): Pick<NodeHealth, 'bucket'> {
@@ -86,11 +147,13 @@ function switchesOf({ databases, switches }: NodeServices): Pick<NodeHealth, 'sw
 }
 
 function backupsOf({ databases }: NodeServices, now: number): Pick<NodeHealth, 'backups'> {
+  const ageOf = (time: string) => Math.max(0, Math.round(now - Date.parse(time)));
   const backups = readBackupTargetsIfReadable(databases).map((point) => ({
     target: point.target,
-    age_ms: Math.max(0, Math.round(now - Date.parse(point.made_at))),
+    age_ms: ageOf(point.made_at),
     complete: point.complete,
     overdue: isBackupPointOverdue(point, now),
+    verified: point.verified && { age_ms: ageOf(point.verified.at), damaged: point.verified.damaged },
   }));
   return backups.length === 0 ? {} : { backups };
 }
@@ -152,12 +215,13 @@ function placementsOf({ databases: { census }, leaderless, owners }: NodeService
 function incompleteIn(
   { databases: { census } }: NodeServices,
   unfinishedRestores: ReadonlySet<string>,
-): Pick<NodeHealth, 'lost' | 'restoring'> {
-  const namesWhere = (flag: 'hasLostData' | 'isLockedByRestore') =>
+): Pick<NodeHealth, 'lost' | 'quarantined' | 'restoring'> {
+  const namesWhere = (flag: 'hasLostData' | 'hasQuarantined' | 'isLockedByRestore') =>
     census.groups().flatMap(({ names, profile }) => (profile[flag] ? [names] : []));
   const onlyInJournal = [...unfinishedRestores].filter((name) => !census.groupOf(name)?.profile.isLockedByRestore);
   return {
     lost: namesWhere('hasLostData').reduce(withDatabases, noDatabases),
+    quarantined: namesWhere('hasQuarantined').reduce(withDatabases, noDatabases),
     restoring: [onlyInJournal.sort(), ...namesWhere('isLockedByRestore')].reduce(withDatabases, noDatabases),
   };
 }

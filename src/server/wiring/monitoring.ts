@@ -6,10 +6,12 @@ import type { RegionManager } from '../../replication/multi-leader/regions/regio
 import type { ClusterMonitoringService } from '../../replication/services/monitoring.ts';
 import type { ClusterServices, NodeServices } from '../../replication/services/node-services.ts';
 import { clusterStatusToJson } from '../http/endpoints/cluster.ts';
+import { failedReadinessChecks } from '../http/endpoints/probes.ts';
 import { ClusterEventLog } from '../overview/cluster-event-log.ts';
 import { ClusterEventMonitor } from '../overview/cluster-event-monitor.ts';
 import { createNodeHealthReader } from '../overview/node-health.ts';
 import { ClusterOverviewCollector } from '../overview/overview-collector.ts';
+import { createRefusalCollector } from '../overview/refusal-collector.ts';
 import type { PeerNetwork } from './peer-network.ts';
 
 export interface MonitoredNodeServices extends NodeServices {
@@ -21,7 +23,7 @@ export function createClusterMonitoring(
   services: MonitoredNodeServices,
   { inbox, transport }: PeerNetwork,
 ): ClusterMonitoringService {
-  const { clock, cluster, node, random, region } = services;
+  const { clock, cluster, databases, node, random, region } = services;
   const events = new ClusterEventLog({ self: node.name, clock, random });
   const { poll, pollWithReplications } = new ClusterEventMonitor({ ...services, events, transport });
   cluster.onLeaderChange(poll);
@@ -34,12 +36,17 @@ export function createClusterMonitoring(
     own: async ({ events: count = 0, limit }) => {
       pollWithReplications();
       return {
-        health: await health(),
+        health: { ...(await health()), not_ready: failedReadinessChecks(services) },
         cluster: clusterStatusToJson(services, cluster, limit) as ClusterStatusResponse,
         ...(count > 0 && { events: events.after(undefined).slice(-count) }),
       };
     },
   });
   const shortfalls = async () => replicaShortfallsInOverview(await overview({ limit: 0 }));
-  return { overview, shortfalls, events, poll: pollWithReplications };
+  const refusals = createRefusalCollector({ databases, inbox, node, transport });
+  // An id may be personal, and logs outlive a purge.
+  databases.refusals.onRefusal((database, { by, error, user }) =>
+    services.warn?.({ database, by, error, user }, 'refused a write; the console lists the latest refusals'),
+  );
+  return { overview, shortfalls, refusals, events, poll: pollWithReplications };
 }

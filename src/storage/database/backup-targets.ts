@@ -20,6 +20,8 @@ export interface BackupTarget {
   readonly complete: boolean;
   /** The time of the last point that lacks nothing. */
   readonly complete_at?: string | undefined;
+  /** The last `--verify` that has told the cluster its result. */
+  readonly verified?: { readonly at: string; readonly damaged: boolean } | undefined;
 }
 
 /** A point may begin late, and take some time. */

@@ -93,8 +93,12 @@ export class DatabaseCensus {
     const member = this.#members.get(name);
     if (member === undefined) return;
     const { database, group, replication } = member;
-    if (hasLostData(database) !== group.profile.hasLostData || isLocked(database) !== group.profile.isLockedByRestore)
-      this.place(database, replication);
+    const { profile } = group;
+    const hasMoved =
+      hasLostData(database) !== profile.hasLostData ||
+      isLocked(database) !== profile.isLockedByRestore ||
+      hasQuarantined(database) !== profile.hasQuarantined;
+    if (hasMoved) this.place(database, replication);
     else setSums(member, database.place, database.openConflicts() ?? 0);
   }
 }
@@ -111,6 +115,8 @@ function profileOf(database: Database, replication: DatabaseReplicationConfig) {
     isInCatalog: reference !== undefined,
     hasLostData: hasLostData(database),
     isLockedByRestore: isLocked(database),
+    hasQuarantined: hasQuarantined(database),
+    isOfRegion: replication.region !== undefined,
   } as const;
 }
 
@@ -122,6 +128,10 @@ function hasLostData(database: Database): boolean {
 /** `security()` would throw for the last commits of a database that is being replaced. */
 function isLocked(database: Database): boolean {
   return !database.needsBootstrap && isDbLockedByRestore(database.applySettings().security);
+}
+
+function hasQuarantined({ counters }: Database): boolean {
+  return Boolean(counters.leaderless?.quarantined);
 }
 
 function setSums(member: Member, changes: number, openConflicts: number): void {

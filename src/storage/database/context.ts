@@ -8,6 +8,7 @@ import type { LeaderlessSettings } from '../../core/leaderless/leaderless-settin
 import type { Clock, RandomSource } from '../../core/runtime/ports.ts';
 import type { DatabaseKeyBuilder } from '../store/keys.ts';
 import type { KeyValueStore, StoreKeyRange } from '../store/store.ts';
+import type { WriteRefusalLog } from './admission/refusal-log.ts';
 import type { StorageQuotaRules } from './admission/storage-quota.ts';
 import type { DatabaseTemplateValidationFunction, ValidationFunctionRunner } from './admission/write-validator.ts';
 import type { Database } from './database.ts';
@@ -54,6 +55,8 @@ export interface ServerDatabaseContext {
   readonly isBootstrapping?: (database: string) => boolean;
   /** Absent: the database may have any size. */
   readonly sizes?: StorageQuotaRules | undefined;
+  /** Absent: no client writes to the database. */
+  readonly refusals?: WriteRefusalLog;
   /** Whether writes come from a replicated log. Its entries may name contents that no revision here names yet. */
   readonly isLogged?: boolean;
   /** Whether the log is that of a region: other regions write, too, so revisions have stamps and conflicts are resolved. */

@@ -24,6 +24,7 @@ import {
   parseNumberedKey,
 } from '../store/keys.ts';
 import type { StoreOperation } from '../store/store.ts';
+import { WriteRefusalLog } from './admission/refusal-log.ts';
 import type { StorageQuotaRules } from './admission/storage-quota.ts';
 import type { DatabaseTemplateValidationFunction } from './admission/write-validator.ts';
 import { DatabaseCensus } from './census.ts';
@@ -104,6 +105,7 @@ export class Databases {
   /** The store through which all open databases write. */
   readonly store: CommitNotifyingStore;
   readonly compactions: CompactionQueue;
+  readonly refusals: WriteRefusalLog;
   readonly census = new DatabaseCensus();
   readonly #context: DatabasesContext;
   readonly #holds = new CompactionHolds();
@@ -146,6 +148,7 @@ export class Databases {
     const onFailure = (cause: unknown) => context.onBackgroundFailure('resolving conflicts', cause);
     this.#resolving = new BackgroundTask({ clock: context.clock, run: () => this.#resolveAll(), onFailure });
     this.compactions = new CompactionQueue(this.#context, this);
+    this.refusals = new WriteRefusalLog(context.clock);
   }
 
   /** Reads the catalog and continues work that a crash interrupted. The node calls this once. */
@@ -448,6 +451,7 @@ export class Databases {
       userFinder: this.#userFinder,
       isBootstrapping: this.#isBootstrapping,
       sizes: this.#sizes,
+      refusals: this.refusals,
       node,
       name,
       incarnation,
@@ -588,6 +592,7 @@ export class Databases {
   #forget(name: string): void {
     this.#open.delete(name);
     this.#numbers.delete(name);
+    this.refusals.forget(name);
     this.#sortedNames = undefined;
     this.#record(name, undefined);
     this.#notify({ name, kind: 'deleted' });

@@ -9,7 +9,7 @@ import { checkConditionalWrites } from '../../storage/objects/conditional-writes
 import { type ObjectStore, ObjectStoreError } from '../../storage/objects/object-store.ts';
 import { openObjectStore } from '../../storage/objects/open-object-store.ts';
 import { NodeAdminRequestError, type RunningNodeClient } from '../admin/running-node-client.ts';
-import { fetchBackupTargets, forgetBackupTarget } from '../backup/capture/known-targets.ts';
+import { fetchBackupTargets, forgetBackupTarget, reportBackupVerification } from '../backup/capture/known-targets.ts';
 import { createPointCapturer } from '../backup/capture/point-capturer.ts';
 import { backupRequestTimeoutMs } from '../backup/create/backup-collector.ts';
 import { ContinuousBackup } from '../backup/points/continuous-backup.ts';
@@ -132,6 +132,14 @@ async function verify(
   const isDamaged =
     result.lostAttachments.length > 0 ||
     result.chains.some(({ damage, unreadable }) => damage.length + unreadable.length > 0);
+  // The exit code speaks of the backup, whether or not the cluster takes the report.
+  if (known.some(({ target }) => target === store.location))
+    await reportBackupVerification(node, store.location, loss !== undefined || isDamaged).catch((error: unknown) => {
+      if (!(error instanceof NodeAdminRequestError)) throw error;
+      progress.print(`Warning: "tercet status" will not know of this result. ${error.message}`);
+    });
+  if (isDamaged && !values.has('url'))
+    progress.print('With --url, "tercet status" and the alerts learn of the damage.');
   if (loss !== undefined || isDamaged) return 1;
   return isCompletePoint(result.chains.at(-1)!.whole.at(-1)!) ? 0 : incompleteBackupExitCode;
 }

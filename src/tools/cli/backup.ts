@@ -27,7 +27,7 @@ const pointFlags = {
   full: { help: 'Begin a new chain with a full point now, also after the points of a cluster that this one replaces.' },
   list: { help: 'Show the points, their gaps, and which are incomplete. It needs no node.' },
   verify: {
-    help: 'Read a FILE or all points as a restore does, with their attachments in a bucket. It needs no node.\nWith --url, it also finds out whether the newest points are gone.',
+    help: 'Read a FILE or all points as a restore does, with their attachments in a bucket. It needs no node.\nWith --url, it also finds out whether the newest points are gone, and tells status and alerts its result.',
   },
   forget: { help: 'Make status, alerts and sweeps forget a TARGET that is gone for good. It deletes no point.' },
   ...s3Flags,

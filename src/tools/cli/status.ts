@@ -1,13 +1,23 @@
 /** The CLI command `tercet status`, run by main.ts: shows the health, the leader and the lag of a cluster's nodes. */
 
+import { acknowledgingDisksOf } from '../../core/overview/acknowledging-disks.ts';
 import { englishClusterHealthTexts } from '../../core/overview/health-messages.ts';
 import { summarizeClusterHealth } from '../../core/overview/health-summary.ts';
-import { lastBackupPointsOf, observedClusterStateOf } from '../../core/overview/observed-cluster-state.ts';
+import {
+  lastBackupPointsOf,
+  type ObservedClusterState,
+  observedClusterStateOf,
+} from '../../core/overview/observed-cluster-state.ts';
 import type { ClusterOverview } from '../../core/overview/overview.ts';
-import { hasReplicaShortfallFault, replicaShortfallsInOverview } from '../../core/overview/replica-shortfalls.ts';
+import {
+  formatDatabaseNames,
+  hasReplicaShortfallFault,
+  replicaShortfallsInOverview,
+} from '../../core/overview/replica-shortfalls.ts';
 import { isClusterHealthy, type PolledNodeStatus } from '../../core/overview/status-responses.ts';
 import { formatAge, formatTimeOfDay } from '../../server/overview/short-time.ts';
 import { fetchClusterOverview } from '../admin/cluster-overview.ts';
+import { formatCountWithNoun } from '../reporting/counts.ts';
 import { nodeConnectionFlags } from './input/connection-flags.ts';
 import { type CliFlagTable, formatCommandHelp } from './input/flags.ts';
 import { formatClusterStatus, statusListedDatabasesMax } from './output/status-text.ts';
@@ -37,7 +47,7 @@ async function showStatus({ node, values }: CliCommandContext): Promise<number> 
   const statuses = nodeStatusesIn(overview);
   const text = isJson
     ? `${JSON.stringify(statuses, null, 2)}\n`
-    : `${formatHealthSummary(overview)}\n\n${formatClusterStatus(statuses, { isStyled: isStyled() })}${formatBackupPoints(overview)}`;
+    : `${formatHealthSummary(overview)}\n\n${formatClusterStatus(statuses, { isStyled: isStyled() })}${formatFacts(overview)}`;
   process.stdout.write(text);
   const shortfalls = replicaShortfallsInOverview(overview);
   return isClusterHealthy(statuses) && !(shortfalls && hasReplicaShortfallFault(shortfalls)) ? 0 : 1;
@@ -49,18 +59,41 @@ function isStyled(): boolean {
 
 function formatHealthSummary(overview: ClusterOverview): string {
   const timeBefore = (milliseconds: number) => formatTimeOfDay(Date.now() - milliseconds, 'en-GB');
-  const { action, effect, others, what } = summarizeClusterHealth(overview, englishClusterHealthTexts, timeBefore);
-  const lines = [`${what} ${effect}`, action, ...others.map((other) => `Also: ${other.what} ${other.action}`)];
+  const { action, effect, notices, others, what } = summarizeClusterHealth(
+    overview,
+    englishClusterHealthTexts,
+    timeBefore,
+  );
+  const lines = [
+    `${what} ${effect}`,
+    action,
+    ...others.map((other) => `Also: ${other.what} ${other.action}`),
+    ...notices.map((notice) => `Note: ${notice.what} ${notice.action}`),
+  ];
   return lines.filter(Boolean).join('\n').replaceAll('`', '"');
 }
 
-function formatBackupPoints(overview: ClusterOverview): string {
+function formatFacts(overview: ClusterOverview): string {
   const state = observedClusterStateOf(overview);
-  const lines = (state === undefined ? [] : lastBackupPointsOf(state)).map(
-    ({ age_ms: ageMs, complete, target }) =>
-      `The last point in ${target} was made ${formatAge(ageMs, 'en')}${complete ? '' : ', and may lack data'}.\n`,
-  );
-  return lines.length === 0 ? '' : `\n${lines.join('')}`;
+  const paragraphs = state === undefined ? [] : [acknowledgingDiskLines(state), backupPointLines(state)];
+  return paragraphs.map((lines) => (lines.length === 0 ? '' : `\n${lines.join('\n')}\n`)).join('');
+}
+
+function acknowledgingDiskLines(state: ObservedClusterState): readonly string[] {
+  const reporting = state.answering.filter(({ health }) => health?.acknowledging_disks?.length);
+  return acknowledgingDisksOf(state).map(({ disks, nodes, strategy, ...databases }) => {
+    const names = formatDatabaseNames(databases, englishClusterHealthTexts.more);
+    const where = nodes.length < reporting.length ? `, through ${nodes.join(', ')}` : '';
+    return `An acknowledged write is on ${formatCountWithNoun(disks, 'disk')}: ${names} (${strategy}${where}).`;
+  });
+}
+
+function backupPointLines(state: ObservedClusterState): readonly string[] {
+  return lastBackupPointsOf(state).map(({ age_ms: ageMs, complete, target, verified }) => {
+    const made = `The last point in ${target} was made ${formatAge(ageMs, 'en')}${complete ? '' : ', and may lack data'}.`;
+    if (verified === undefined) return made;
+    return `${made} --verify found ${verified.damaged ? 'damage' : 'no damage'} ${formatAge(verified.age_ms, 'en')}.`;
+  });
 }
 
 function nodeStatusesIn({ node, nodes }: ClusterOverview): readonly PolledNodeStatus[] {

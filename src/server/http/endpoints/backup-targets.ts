@@ -41,7 +41,21 @@ export async function handleReportBackupPoint(exchange: HttpExchange): Promise<v
     // A single point must not end the alert for the command that runs with --every.
     const intervalMs = body.interval_ms ?? earlier?.interval_ms;
     const reported = { target, made_at: madeAt, interval_ms: intervalMs, complete, complete_at: completeAt };
-    return [...others, reported].sort((one, other) => (one.target < other.target ? -1 : 1));
+    const kept = { ...reported, verified: earlier?.verified };
+    return [...others, kept].sort((one, other) => (one.target < other.target ? -1 : 1));
+  });
+}
+
+export async function handleReportBackupVerification(exchange: HttpExchange): Promise<void> {
+  const { damaged, target } = await readForwardableBody(exchange, { bytesMax: 4_096, depthMax: 2 });
+  if (typeof target !== 'string' || typeof damaged !== 'boolean')
+    throw failure('bad_request', 'A verification has `target` and `damaged`.');
+  if (await forwardAdminRequestIfNotLeader(exchange, 'always')) return;
+  const verified = { at: new Date(exchange.services.clock.now()).toISOString(), damaged };
+  await changeTargets(exchange, (targets) => {
+    if (!targets.some((each) => each.target === target))
+      throw failure('not_found', `The cluster knows no points in ${target}.`);
+    return targets.map((each) => (each.target === target ? { ...each, verified } : each));
   });
 }
 

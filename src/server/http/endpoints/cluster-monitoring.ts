@@ -1,8 +1,9 @@
-/** HTTP handlers for monitoring, called by cluster.ts: the cluster's overview, its event stream, and write traces. */
+/** HTTP handlers for monitoring, called by cluster.ts and routes.ts: the overview, events, write traces and refusals. */
 
 import { failure } from '../../../core/errors/errors.ts';
 import { Ticker } from '../../../core/runtime/ticker.ts';
 import { type ClusterMonitoringService, listedAckPoliciesDefault } from '../../../replication/services/monitoring.ts';
+import type { Database } from '../../../storage/database/database.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import { startFeedResponse } from '../feeds/feed.ts';
@@ -19,6 +20,12 @@ export async function handleClusterOverview(
   const limit = integerQueryParameter(query, 'limit') ?? listedAckPoliciesDefault;
   const options = { limit, events: integerQueryParameter(query, 'events') };
   sendJsonResponse(exchange, 200, await monitoring.overview(options));
+}
+
+export async function handleListWriteRefusals(exchange: HttpExchange, database: Database): Promise<void> {
+  const { monitoring } = exchange.services;
+  if (monitoring === undefined) throw failure('not_found', 'missing');
+  sendJsonResponse(exchange, 200, await monitoring.refusals(database));
 }
 
 export async function handleGetWriteTrace(exchange: HttpExchange): Promise<void> {

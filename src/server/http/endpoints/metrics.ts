@@ -1,6 +1,9 @@
 /** HTTP handler (routes.ts) of `/metrics`: the gauges and counters of a node and its replication, for Prometheus. */
 
 import { memoryUsage } from 'node:process';
+import { findingLabelsOf } from '../../../core/overview/finding-labels.ts';
+import type { ClusterOverview } from '../../../core/overview/overview.ts';
+import { replicaShortfallsInOverview } from '../../../core/overview/replica-shortfalls.ts';
 import type { LeaderlessMetrics } from '../../../replication/services/leaderless-services.ts';
 import type { LiveEditingMetrics } from '../../../replication/services/live-editing.ts';
 import type {
@@ -31,7 +34,8 @@ import {
 const labelledDatabasesMax = 100;
 
 export async function handlePrometheusMetrics(exchange: HttpExchange): Promise<void> {
-  const { cluster, collaboration, leaderless, node, replications } = exchange.services;
+  const { cluster, collaboration, leaderless, monitoring, node, replications } = exchange.services;
+  const overview = await monitoring?.overview({ limit: 0 });
   const families = [
     ...nodeMetrics(exchange),
     ...timestampMetrics(exchange),
@@ -44,7 +48,7 @@ export async function handlePrometheusMetrics(exchange: HttpExchange): Promise<v
     ...regionMetrics(exchange.services),
     ...silenceMetrics(exchange.services),
     linkDamageMetric(exchange.services),
-    ...(await riskMetrics(exchange.services)),
+    ...(overview === undefined ? [] : overviewMetrics(overview)),
     ...(leaderless === undefined ? [] : leaderlessMetrics(leaderless.metrics())),
   ];
   const text = families.flatMap(formatFamily).join('\n');
@@ -133,6 +137,11 @@ function nodeMetrics({ services, shared: { counters, feeds } }: HttpExchange): M
     ]),
     counter('http_responses_total', 'Answers by status.', statuses),
     counter('limit_refusals_total', 'Requests and connections that a limit refused, by its name.', refusals),
+    counter(
+      'write_refusals_total',
+      'Writes that a validation function or a quota refused.',
+      Object.entries(databases.refusals.counts).map(([by, value]) => ({ labels: { by }, value })),
+    ),
     durations(counters),
   ];
 }
@@ -367,9 +376,23 @@ function linkDamageMetric({ node: { linkDamage = new Map(), peers } }: NodeServi
   return counter('link_damage_total', 'Connections from a peer on which bytes changed, and were dropped.', samples);
 }
 
-async function riskMetrics({ monitoring }: NodeServices): Promise<MetricFamily[]> {
-  const shortfalls = Object.entries((await monitoring?.shortfalls()) ?? {});
+function overviewMetrics(overview: ClusterOverview): MetricFamily[] {
+  const shortfalls = Object.entries(replicaShortfallsInOverview(overview) ?? {});
+  const own = overview.nodes.find(({ name }) => name === overview.node)?.health;
   return [
+    gauge(
+      'finding',
+      '1 for each finding of "tercet status", with the first few databases or the members that it names.',
+      ...findingLabelsOf(overview).map((labels) => ({ labels, value: 1 })),
+    ),
+    gauge(
+      'databases_by_acknowledging_disks',
+      'Databases by the number of disks that have a write when this node acknowledges it.',
+      ...(own?.acknowledging_disks ?? []).map(({ databases, disks, strategy }) => ({
+        labels: { strategy, disks: String(disks) },
+        value: databases,
+      })),
+    ),
     gauge(
       'databases_at_risk',
       'Databases that cannot be read, or lack data or copies, by the kind of risk.',

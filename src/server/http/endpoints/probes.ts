@@ -1,7 +1,7 @@
 /** HTTP handlers (routes.ts) of `/livez` and `/readyz`, the health probes for orchestrators and load balancers. */
 
 import { usesLogReplication } from '../../../core/config/strategies.ts';
-import type { RaftGroupStatus } from '../../../replication/services/node-services.ts';
+import type { NodeServices, RaftGroupStatus } from '../../../replication/services/node-services.ts';
 import { describeDiskFault, diskLostWritesErrorText } from '../exchange/disk-faults.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
@@ -22,11 +22,7 @@ export function handleLivenessProbe(exchange: HttpExchange): void {
 /** Answers 503 while another node can serve requests better. `?verbose` lists the checks. */
 export function handleReadinessProbe(exchange: HttpExchange): void {
   const lack = exchange.services.readiness?.problem();
-  const own = { ...readinessChecks(exchange), ...(lack?.isReady === false && { data: lack.reason }) };
-  // A node catches up only once its own checks pass, so it names those first.
-  const awaited = hasFailure(own) ? undefined : exchange.services.startupCatchUp?.awaited();
-  const checks =
-    awaited === undefined ? own : { ...own, peers: `this node has just started, and waits for ${awaited}` };
+  const checks = readinessChecks(exchange.services, { isStopping: exchange.shared.connections.isLeaving });
   const failed = hasFailure(checks);
   const isVerbose = exchange.query.has('verbose') && exchange.query.get('verbose') !== 'false';
   const status = failed ? 'not_ready' : 'ok';
@@ -47,6 +43,20 @@ export function handleReadinessProbe(exchange: HttpExchange): void {
         }
       : { status };
   sendJsonResponse(exchange, failed ? 503 : 200, body);
+}
+
+/** Why `/readyz` fails, by check, for the overview. A node that is being stopped is no finding. */
+export function failedReadinessChecks(services: NodeServices): Readonly<Record<string, string>> {
+  const checks = readinessChecks(services, { isStopping: false });
+  return Object.fromEntries(Object.entries(checks).filter(([, outcome]) => outcome !== 'ok'));
+}
+
+function readinessChecks(services: NodeServices, { isStopping }: { readonly isStopping: boolean }) {
+  const lack = services.readiness?.problem();
+  const own = { ...ownChecks(services, isStopping), ...(lack?.isReady === false && { data: lack.reason }) };
+  // A node catches up only once its own checks pass, so it names those first.
+  const awaited = hasFailure(own) ? undefined : services.startupCatchUp?.awaited();
+  return awaited === undefined ? own : { ...own, peers: `this node has just started, and waits for ${awaited}` };
 }
 
 function hasFailure(checks: object): boolean {
@@ -97,8 +107,7 @@ const notMemberYet =
   'not a member of the cluster yet: its operator has to add this node with "tercet node add"; a node with a new disk is added automatically';
 
 /** `ok`, or the reason why not. A missing leader counts only if some database needs one. */
-function readinessChecks({ services, shared }: HttpExchange): Readonly<Record<string, string>> {
-  const isStopping = shared.connections.isLeaving;
+function ownChecks(services: NodeServices, isStopping: boolean): Readonly<Record<string, string>> {
   const { cluster, databases, node } = services;
   const store = describeDiskFault(node.storeHealth()) ?? 'ok';
   if (isStopping) return { store, stopping: 'this node is being stopped: ask another one' };
@@ -118,7 +127,7 @@ function catchingUpWith(group: string): string {
 }
 
 /** A region with several nodes needs a leader for its multi-leader databases. */
-function regionOf(services: HttpExchange['services']): { readonly region?: string } {
+function regionOf(services: NodeServices): { readonly region?: string } {
   const { region } = services;
   const status = region?.status();
   if (region === undefined || status === undefined) return {};

@@ -86,8 +86,10 @@ export class ReplicatedWriteReviewer {
     const passed = new Map<ReplicatedRevision, ReplicatedRevision>();
     for (const arrival of round) {
       const reviewed = await this.#review(arrival);
-      if (reviewed instanceof TercetError) outcomes.set(arrival, { kind: 'failed', id: arrival.id, error: reviewed });
-      else passed.set(arrival, reviewed);
+      if (reviewed instanceof TercetError) {
+        outcomes.set(arrival, { kind: 'failed', id: arrival.id, error: reviewed });
+        this.#database.admission.validator.recordRefusal(arrival, reviewed);
+      } else passed.set(arrival, reviewed);
       await yieldIfTimeSliceOver(this.#tenant);
     }
     const written = passed.size === 0 ? [] : await this.#path.write([...passed.values()]);

@@ -20,15 +20,22 @@ import { contentTypeLengthMax } from '../../../core/document/attachment-input.ts
 import type { RevisionPath } from '../../../core/document/document.ts';
 import { generationOf, revisionDigestOf } from '../../../core/document/graph/revision.ts';
 import { failure, type TercetError } from '../../../core/errors/errors.ts';
+import type { QuotaUsage } from '../../../core/overview/refusals.ts';
 import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import type { DocumentEdit, DocumentRevision, EditOutcome, ReplicatedRevision } from '../model.ts';
 import { revisionRecordBytes } from '../storage/batch-garbage.ts';
 import { type BlobQuotaReservation, blobMetadataBytesMax } from '../storage/blobs.ts';
-import { deletedFieldVersionsWeight, emptyStorageUsage, measureStorageUsage } from '../storage/storage-usage.ts';
+import {
+  type DatabaseStorageUsage,
+  deletedFieldVersionsWeight,
+  emptyStorageUsage,
+  measureStorageUsage,
+} from '../storage/storage-usage.ts';
 import { quotaExceededError } from './quota-refusal.ts';
 import { RecentDeletions } from './recent-deletions.ts';
+import type { RefusedWrite } from './refusal-log.ts';
 
 export interface StorageQuotaRules {
   /** Undefined: the database may have any size. */
@@ -62,7 +69,7 @@ interface StorageQuotaHost {
   readonly whenCommitted: (ids: readonly string[]) => Promise<void> | undefined;
 }
 
-interface LocalChange {
+interface LocalChange extends RefusedWrite {
   readonly id: string;
   readonly body: Uint8Array | undefined;
   readonly isOfReader: boolean;
@@ -119,6 +126,8 @@ export class StorageQuota {
   #restsUntilMs = never;
   #reclaimedAtMs = never;
   #watchedAtMs = never;
+  /** See {@link usage}. */
+  #shown: { readonly bytes: Promise<number>; isOutdated: boolean; restsUntilMs: number } | undefined;
 
   constructor(context: ServerDatabaseContext, host: StorageQuotaHost) {
     this.#context = context;
@@ -135,7 +144,7 @@ export class StorageQuota {
     const fitting = writes.filter((_, index) => fits[index]);
     const outcomes = await (async () => (fitting.length === 0 ? [] : write(fitting)))().finally(release);
     if (fitting.length === writes.length) return outcomes;
-    const error = this.#refusal();
+    const error = this.#refuse(writes.filter((_, index) => !fits[index]));
     let next = 0;
     return writes.map(({ id }, index) => (fits[index] ? outcomes[next++]! : { kind: 'failed', id, error }));
   }
@@ -143,11 +152,16 @@ export class StorageQuota {
   /** @throws TercetError `quota_exceeded` unless all writes fit */
   async writeAllOrNone<Result>(writes: readonly Write[], write: () => Promise<Result>): Promise<Result> {
     const { fits, release } = await this.#admit(writes);
-    return (fits.includes(false) ? Promise.reject(this.#refusal()) : write()).finally(release);
+    return (fits.includes(false) ? Promise.reject(this.#refuse([writes[fits.indexOf(false)]!])) : write()).finally(
+      release,
+    );
   }
 
   /** A change without a body is a deletion. @throws TercetError `quota_exceeded`, `forbidden` */
-  async writeLocalIfFits<Result>({ body, id, isOfReader }: LocalChange, write: () => Promise<Result>): Promise<Result> {
+  async writeLocalIfFits<Result>(
+    { author, body, id, isOfReader }: LocalChange,
+    write: () => Promise<Result>,
+  ): Promise<Result> {
     const before = localBytes(id, this.#host.database.readLocal(id)?.body);
     const bytes = Math.max(localBytes(id, body) - before, 0);
     const staysWithin = (max: number) => bytes === 0 || this.#usage.local + this.#localGrown + bytes <= max;
@@ -157,7 +171,7 @@ export class StorageQuota {
     // Only a measurement sees that local documents were deleted.
     if (!staysWithin(share) && this.#mayReclaim()) await this.#reclaim({ reclaims: false });
     if (isFree()) this.#inFlightBytes += bytes;
-    else await this.#reserve(bytes, isFree);
+    else await this.#reserve(bytes, { id: `_local/${id}`, author }, isFree);
     if (!staysWithin(share)) {
       this.#inFlightBytes -= bytes;
       // After a 403, PouchDB goes on with the checkpoint in its own database.
@@ -181,12 +195,12 @@ export class StorageQuota {
     return {
       reserve: async (document, contentBytes) => {
         const bytes = bytesOf(document) + contentBytes + document.attachments.length * blobMetadataBytesMax;
-        await this.#reserve(bytes);
+        await this.#reserve(bytes, { id: document.id });
         reserved += bytes;
         if (!this.#held.has(held)) unreserve();
       },
       take: async (bytes) => {
-        if (bytes > reserved) await this.#reserve(bytes);
+        if (bytes > reserved) await this.#reserve(bytes, {});
         else reserved -= bytes;
       },
       hold: (blob) => held.push(blob),
@@ -217,6 +231,7 @@ export class StorageQuota {
     this.#grown += bytes;
     this.#written += bytes;
     this.#isChanged = true;
+    if (this.#shown !== undefined) this.#shown.isOutdated = true;
     if (clock.monotonic() - this.#watchedAtMs < checkIntervalMs) return;
     this.#watchedAtMs = clock.monotonic();
     const isOver = () => this.#kept() + this.#usage.unnamed > this.#bytesMax();
@@ -225,8 +240,31 @@ export class StorageQuota {
       .catch((cause: unknown) => onBackgroundFailure('measuring', cause));
   }
 
+  /**
+   * For people. The sum that decides on writes may be far too high, and a reclaim would change the database because somebody
+   * looks at it. So this measures by itself, after a change, and for at most a twentieth of the time.
+   */
+  async usage(): Promise<QuotaUsage> {
+    const { clock, sizes } = this.#context;
+    const begun = clock.monotonic();
+    if (this.#shown === undefined || (this.#shown.isOutdated && begun >= this.#shown.restsUntilMs)) {
+      const measuring = measureStorageUsage(this.#context, new Set(), this.deletions.countedAfter());
+      const bytes = measuring.then((usage) => keptBytesOf(usage) + Math.max(usage.unnamed - this.#bytesMax(), 0));
+      const shown = { bytes, isOutdated: false, restsUntilMs: Number.POSITIVE_INFINITY };
+      this.#shown = shown;
+      bytes.then(
+        () => (shown.restsUntilMs = begun + (clock.monotonic() - begun) / reclaimingPart),
+        () => (this.#shown = undefined),
+      );
+    }
+    const bytes = await this.#shown.bytes;
+    const indexBytes = (await sizes?.indexBytes(this.#host.database, { reclaims: false })) ?? 0;
+    return { bytes_max: this.#bytesMax(), bytes_used: bytes + indexBytes };
+  }
+
   async idle(): Promise<void> {
     await this.#watching;
+    await Promise.allSettled([this.#shown?.bytes]);
   }
 
   #admit(writes: readonly Write[]): Promise<Admission> {
@@ -311,9 +349,9 @@ export class StorageQuota {
   }
 
   /** @throws TercetError `quota_exceeded` */
-  #reserve(bytes: number, isFree = () => false): Promise<void> {
+  #reserve(bytes: number, write: RefusedWrite, isFree = () => false): Promise<void> {
     return this.#withSpaceFor(bytes, () => {
-      if (!this.#fits(bytes) && !isFree()) throw this.#refusal();
+      if (!this.#fits(bytes) && !isFree()) throw this.#refuse([write]);
       this.#inFlightBytes += bytes;
     });
   }
@@ -384,8 +422,7 @@ export class StorageQuota {
   }
 
   #kept(): number {
-    const { attachments, deleted, documents, local } = this.#usage;
-    return documents + attachments + local + deleted + this.#grown;
+    return keptBytesOf(this.#usage) + this.#grown;
   }
 
   /** Invariant 4. */
@@ -412,10 +449,16 @@ export class StorageQuota {
     return this.#context.sizes?.bytesMax(this.#context.name) ?? Number.POSITIVE_INFINITY;
   }
 
-  #refusal(): TercetError {
+  #refuse(writes: readonly RefusedWrite[]): TercetError {
     const usage = { ...this.#usage, documents: this.#usage.documents + this.#grown };
-    return quotaExceededError(this.#bytesMax(), usage, this.#indexBytes);
+    const error = quotaExceededError(this.#bytesMax(), usage, this.#indexBytes);
+    for (const write of writes) this.#context.refusals?.record(this.#context.name, 'quota', write, error);
+    return error;
   }
+}
+
+function keptBytesOf({ attachments, deleted, documents, local }: DatabaseStorageUsage): number {
+  return documents + attachments + local + deleted;
 }
 
 function replaces(write: Write, { revision }: DocumentRevision): boolean {

@@ -6,6 +6,7 @@
 
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import { failure, type TercetError } from '../../../core/errors/errors.ts';
+import type { QuotaUsage } from '../../../core/overview/refusals.ts';
 import type { StoreOperation } from '../../store/store.ts';
 import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
@@ -80,7 +81,9 @@ export class WriteAdmissionControl {
       if (outcome.kind === 'failed') throw outcome.error;
       if (outcome.kind !== 'validation_pending') return outcome.revisions;
       // A conflict goes before a refusal, because the client may write something else once it has read again.
-      if (refusal !== undefined) throw refusal;
+      if (refusal === undefined) continue;
+      this.validator.recordRefusal({ id: refusal.id, author: edits[0]?.author }, refusal.error);
+      throw refusal.error;
     }
   }
 
@@ -118,7 +121,7 @@ export class WriteAdmissionControl {
 
   writeLocal(local: LocalDocumentUpdate, options: DatabaseWriteOptions): Promise<string> {
     const write = () => this.#writePath.writeLocal(local, options);
-    const change = { id: local.id, body: local.body, isOfReader: options.isOfReader === true };
+    const change = { id: local.id, body: local.body, author: options.author, isOfReader: options.isOfReader === true };
     return this.#quotaFor(options.author)?.writeLocalIfFits(change, write) ?? write();
   }
 
@@ -129,7 +132,7 @@ export class WriteAdmissionControl {
         [{ ...edit, states }],
         this.#buildValidationInput,
       );
-      if (!states.areWanted) return refusal ?? states.refusal;
+      if (!states.areWanted) return refusal?.error ?? states.refusal;
       await states.prepare([edit.id]);
     }
   }
@@ -145,6 +148,11 @@ export class WriteAdmissionControl {
   /** See StorageQuota.indexBytesMax. Undefined: indexes may have any size. */
   indexBytesMax(options: { readonly isAnew: boolean }): Promise<number> | undefined {
     return this.#quotaIfLimited()?.indexBytesMax(options);
+  }
+
+  /** See StorageQuota.usage. Undefined: the database may have any size. */
+  quotaUsage(): Promise<QuotaUsage> | undefined {
+    return this.#quotaIfLimited()?.usage();
   }
 
   /** The writes of one call have one author. */

@@ -127,6 +127,24 @@ describe('A function that decides on writes', () => {
     expect([proposed._rev, former._rev]).toEqual([next.revision, known.revision]);
   });
 
+  it('leaves a row in the refusals when it refuses a merge from elsewhere', async () => {
+    const databases = await openTestDatabases(createMemoryStore());
+    const database = await databases.create('test');
+    const [base, left, right, joint] = ['1'.repeat(32), '2'.repeat(32), '3'.repeat(32), '4'.repeat(32)];
+    const sides = [
+      replicatedRevision('a', 2, [left, base], { x: 1 }),
+      replicatedRevision('a', 2, [right, base], { y: 1 }),
+    ];
+    await database.insert([replicatedRevision('a', 1, [base]), ...sides]);
+    await writeDocument(database, '_design/v', {
+      validate_doc_update: `function (doc) { if (doc.x && doc.y) throw 'both'; }`,
+    });
+    const merge = replicatedRevision('a', 3, [joint, left, base], { x: 1, y: 1 });
+    const parents = sides.map(({ revision }) => revision);
+    expect(reasonsOf(await database.insert([{ ...merge, parents, author: kim }]))).toEqual(['both']);
+    expect(databases.refusals.latestOf('test')).toMatchObject([{ by: 'validation', id: 'a', user: 'kim', count: 1 }]);
+  });
+
   it('is not asked about what the node itself writes, or about design documents', async () => {
     const database = await open();
     await writeDocument(database, '_design/v', { validate_doc_update: `function () { throw 'never'; }` });

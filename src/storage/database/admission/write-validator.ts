@@ -43,6 +43,7 @@ import { asBuffer } from '../storage/records.ts';
 import { isRetryAfterValidation } from '../writing/validation-pending.ts';
 import { isDesignDocId, type WriteBatch } from '../writing/write-batch.ts';
 import { writeBatchCostMax } from '../writing/write-batch-cost.ts';
+import type { RefusedWrite } from './refusal-log.ts';
 import type { WriteValidationInput } from './validation-input.ts';
 
 const writesPerCallMax = 200;
@@ -165,7 +166,9 @@ export class WriteValidator {
         for (let isAgain = false; left.length > 0; isAgain = true) {
           // Only functions need to know what a write replaces, so without them it does not wait for earlier writes.
           if (isAgain || this.functions !== undefined) await path.whenCommitted(left.map(({ write }) => write.id));
-          const validated = await this.#validate(left, path, outcomes);
+          const validated = await this.#validate(left, path, outcomes, (write, error) =>
+            this.recordRefusal(write, error),
+          );
           const written = validated.length === 0 ? [] : await path.write(validated.map(({ write }) => write));
           isBegun ||= written.some(({ kind }) => kind === 'written');
           for (const [at, { index }] of validated.entries()) outcomes[index] = written[at]!;
@@ -178,16 +181,24 @@ export class WriteValidator {
     return outcomes;
   }
 
+  /** Call this for a refusal that a client gets, and not for the answer to a question. */
+  recordRefusal(write: RefusedWrite, error: TercetError): void {
+    this.#context.refusals?.record(this.#context.name, 'validation', write, error);
+  }
+
   /** Returns all writes in their order, those that pass with the functions that passed them, and the first refusal. */
   async validateAll<Write extends AnyWrite>(
     writes: readonly Write[],
     buildInput: ValidatedWritePath<Write>['buildInput'],
-  ): Promise<{ readonly validated: readonly Write[]; readonly refusal: TercetError | undefined }> {
+  ): Promise<{
+    readonly validated: readonly Write[];
+    readonly refusal: Extract<EditOutcome, { kind: 'failed' }> | undefined;
+  }> {
     const outcomes: EditOutcome[] = [];
     const validated = [...writes];
     const indexed = writes.map((write, index) => ({ write, index }));
     for (const { index, write } of await this.#validate(indexed, { buildInput }, outcomes)) validated[index] = write;
-    return { validated, refusal: outcomes.find((outcome) => outcome?.kind === 'failed')?.error };
+    return { validated, refusal: outcomes.find((outcome) => outcome?.kind === 'failed') };
   }
 
   /**
@@ -222,6 +233,7 @@ export class WriteValidator {
     writes: readonly WriteWithIndex<Write>[],
     { buildInput }: Pick<ValidatedWritePath<Write>, 'buildInput'>,
     outcomes: EditOutcome[],
+    onRefusal?: (write: Write, error: TercetError) => void,
   ): Promise<WriteWithIndex<Write>[]> {
     const { functions } = this;
     if (functions === undefined) return [...writes];
@@ -255,8 +267,11 @@ export class WriteValidator {
       if (next < writes.length) await yieldIfTimeSliceOver(`database:${this.#context.name}`);
       for (const [at, one] of submitted.entries()) {
         const error = refusals[at];
-        if (error !== undefined) outcomes[one.index] = { kind: 'failed', id: one.write.id, error };
-        else passed.push({ ...one, write: { ...one.write, passed: functions } });
+        if (error === undefined) passed.push({ ...one, write: { ...one.write, passed: functions } });
+        else {
+          outcomes[one.index] = { kind: 'failed', id: one.write.id, error };
+          onRefusal?.(one.write, error);
+        }
       }
     }
     // A revision may keep an attachment that an earlier one of the same request brings.

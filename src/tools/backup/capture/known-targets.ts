@@ -17,6 +17,15 @@ export function recordedTargetName(typed: string, known: readonly BackupTarget[]
   return typed.startsWith('s3://') ? `s3://${typed.split('/').filter(Boolean).slice(1).join('/')}` : resolve(typed);
 }
 
+/** Tells status and alerts what `--verify` has found. @throws NodeAdminRequestError */
+export async function reportBackupVerification(
+  node: RunningNodeClient,
+  target: string,
+  damaged: boolean,
+): Promise<void> {
+  await node.json('POST', '/_backup/verified', { body: { target, damaged }, timeoutMs });
+}
+
 /** Makes status, alerts and sweeps forget a target. @returns its name @throws NodeAdminRequestError */
 export async function forgetBackupTarget(node: RunningNodeClient, typed: string): Promise<string> {
   const target = recordedTargetName(typed, await fetchBackupTargets(node));
