@@ -2,6 +2,8 @@
 
 import { useState } from 'preact/hooks';
 import { language } from '../../examples/shared/language.ts';
+import { acknowledgingDisksOf } from '../../src/core/overview/acknowledging-disks.ts';
+import type { HealthAdvice } from '../../src/core/overview/health-summary.ts';
 import {
   lastBackupPointsOf,
   nodeDatabaseCount,
@@ -40,13 +42,8 @@ export function ClusterPage() {
       <p class={outcome ? 'note' : 'unseen'} role="status">
         {outcome}
       </p>
-      {healthSummary.value?.others.map(({ action, cause, what }) => (
-        <p key={cause} class="note warn">
-          <span>
-            <strong>{what}</strong> <WithCommands text={action} />
-          </span>
-        </p>
-      ))}
+      <Notes look="note warn" of={healthSummary.value?.others} />
+      <Notes look="note" of={healthSummary.value?.notices} />
       {!failure.value && <Figures now={now} />}
       <div class="cluster-regions">
         {[...nodesByRegion(now)].map(([region, nodes]) => (
@@ -71,16 +68,32 @@ export function ClusterPage() {
   );
 }
 
+function Notes({ look, of = [] }: { readonly look: string; readonly of: readonly HealthAdvice[] | undefined }) {
+  return (
+    <>
+      {of.map(({ action, cause, what }) => (
+        <p key={cause} class={look}>
+          <span>
+            <strong>{what}</strong> <WithCommands text={action} />
+          </span>
+        </p>
+      ))}
+    </>
+  );
+}
+
 function Figures({ now }: { readonly now: ObservedClusterState }) {
   const { answering, catalog, group, view } = now;
   const voters = group.electors.length;
   const conflicts = Math.max(...answering.map(({ health }) => health?.open_conflicts ?? 0));
+  const disks = [...new Set(acknowledgingDisksOf(now).map((row) => row.disks))];
   const figures = {
     voters: (
       <span class={group.missing.length === 0 ? '' : group.spare < 0 ? 'bad' : 'warn'}>
         {voters - group.missing.length} / {voters} <small>{words().needed(majoritySizeOf(Math.max(1, voters)))}</small>
       </span>
     ),
+    disks: disks.length > 1 ? `${disks[0]}–${disks.at(-1)}` : shownCount(disks[0]),
     committed: shownCount(view.commit),
     databases: <a href={linkTo('databases')}>{shownCount(catalog && nodeDatabaseCount(catalog))}</a>,
     conflicts: <a href={linkTo('conflicts')}>{shownCount(conflicts)}</a>,
@@ -93,12 +106,15 @@ function Figures({ now }: { readonly now: ObservedClusterState }) {
           <dd>{figure}</dd>
         </div>
       ))}
-      {lastBackupPointsOf(now).map(({ age_ms: ageMs, complete, overdue, target }) => (
+      {lastBackupPointsOf(now).map(({ age_ms: ageMs, complete, overdue, target, verified }) => (
         <div key={target} title={target}>
           <dt>{words().lastPoint}</dt>
           <dd>
-            <span class={complete && !overdue ? '' : 'warn'}>
-              {formatAge(ageMs, language.value)} {!complete && <small>{words().mayLack}</small>}
+            <span class={complete && !overdue && !verified?.damaged ? '' : 'warn'}>
+              {formatAge(ageMs, language.value)} {!complete && <small>{words().mayLack}</small>}{' '}
+              {verified && (
+                <small>{words().verified(verified.damaged, formatAge(verified.age_ms, language.value))}</small>
+              )}
             </span>
           </dd>
         </div>

@@ -42,6 +42,7 @@ export function NodeCard({
             {state ? words().states[state] : roleName(role)}
             {leadsRegion && ` · ${words().leadsRegion}`}
             {!state && cluster?.filling && ` · ${words().bootstrapping}`}
+            {!state && Object.keys(node.health?.not_ready ?? {}).length > 0 && ` · ${words().notReady}`}
           </p>
         </div>
         {term !== undefined && <span class="badge">{words().epoch(term)}</span>}

@@ -35,7 +35,7 @@ export interface DatabaseRow {
 }
 
 /** Figures may be a moment old, so that they are there while nobody leads. */
-const anyAge = { consistency: 'eventual' };
+export const anyAge = { consistency: 'eventual' };
 
 export function readInfo(db: string, signal: AbortSignal): Promise<Info> {
   return ask(pathOf(db), { query: anyAge, signal });

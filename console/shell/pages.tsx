@@ -6,7 +6,6 @@ import { dictionary } from '../../examples/shared/language.ts';
 import { isAdmin, person } from '../api/session.ts';
 import { ClusterPage } from '../cluster/cluster-page.tsx';
 import { warning } from '../cluster/headline.tsx';
-import { DatabaseFrame } from '../databases/database-frame.tsx';
 import { lazy } from '../parts/lazy.tsx';
 import { usePresentLinkInView } from '../parts/present-link.ts';
 import { linkBack, place } from './place.ts';
@@ -44,6 +43,7 @@ const sections = {
 };
 type Section = keyof typeof sections;
 
+const DatabaseFrame = lazy(async () => (await import('../databases/database-frame.tsx')).DatabaseFrame);
 const pagesOfDatabase = new Map<string, FunctionComponent<{ readonly db: string }>>([
   ['documents', lazy(async () => (await import('../documents/documents-page.tsx')).DocumentsPage)],
   ['document', lazy(async () => (await import('../document/document-page.tsx')).DocumentPage)],

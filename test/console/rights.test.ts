@@ -57,10 +57,11 @@ test('an admin finds a database by its title, which stays text, in both language
   await type('Name or title…', 'trip');
   await rowsOf(page).toEqual([expect.stringContaining(`${list} Title: ${title} Owner: anna`)]);
   await follow(list);
-  await page.locator('.facts').getByText(`Title: ${title}`).waitFor();
+  await page.getByRole('heading', { level: 1, name: title }).waitFor();
+  await page.locator('.facts').getByText(`Name: ${list}`).waitFor();
   await inspect(page, 'console/title-en', ['phone']);
   await press('한국어');
-  await page.locator('.facts').getByText(`제목: ${title}`).waitFor();
+  await page.locator('.facts').getByText(`이름: ${list}`).waitFor();
 });
 
 test('an admin sees the owners of databases', async () => {
