@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { checkConditionalWrites } from '../../src/storage/objects/conditional-writes.ts';
+import { hasConditionalWrites } from '../../src/storage/objects/conditional-writes.ts';
 import { type ListedObject, type ObjectStore, objectBytesMax } from '../../src/storage/objects/object-store.ts';
 
 export async function listAll(store: ObjectStore, prefix = '', after = ''): Promise<ListedObject[]> {
@@ -21,10 +21,11 @@ const namesBesideFolders = ['a-b', 'a.b/c', 'a/b-c'];
 /**
  * @param open gives an empty store each time
  * @param options.walksDirectories leaves out the lists in which SeaweedFS differs from S3, as the port allows
+ * @param options.overwrites the store has no conditional writes
  */
 export function testObjectStore(
   open: () => ObjectStore | Promise<ObjectStore>,
-  { walksDirectories = false } = {},
+  { overwrites = false, walksDirectories = false } = {},
 ): void {
   const names = [...plainNames, ...(walksDirectories ? [] : namesBesideFolders)].sort();
   const isFolder = (text: string) => names.some((name) => name.startsWith(`${text}/`));
@@ -38,12 +39,12 @@ export function testObjectStore(
     fc.record({ list: fc.constantFrom(...beginnings), after: fc.constantFrom(...positions) }),
   );
 
-  test('answers any sequence of calls as a map does whose values never change', async () => {
+  test('answers any sequence of calls as a map does, whose values only a store without conditional writes changes', async () => {
     const law = fc.asyncProperty(fc.array(step, { minLength: 25, maxLength: 40 }), async (steps) => {
       const [store, model] = [await open(), new Map<string, string>()];
       for (const each of [...steps, { list: '', after: '' }]) {
         if ('put' in each) {
-          if (!model.has(each.put)) model.set(each.put, each.text);
+          if (overwrites || !model.has(each.put)) model.set(each.put, each.text);
           const expected = model.get(each.put) === each.text ? 'created' : 'exists';
           expect(await store.put(each.put, Buffer.from(each.text))).toBe(expected);
         } else if ('delete' in each) {
@@ -83,21 +84,22 @@ export function testObjectStore(
     expect(bytes.subarray(4_000_000).equals(tail!)).toBe(true);
   });
 
-  test('lets exactly one of several concurrent writers create a name', async () => {
+  test('keeps the bytes of one of several concurrent writers, which is the only winner of a conditional write', async () => {
     const store = await open();
     // SeaweedFS lets the writers of one name wait a second for each other.
     const texts = ['a', 'b', 'c'];
     const race = async (name: string) => {
       const results = await Promise.all(texts.map((text) => store.put(name, Buffer.from(text))));
-      expect(texts.filter((_, index) => results[index] === 'created')).toEqual([textOf(await store.get(name))]);
+      const kept = textOf(await store.get(name));
+      expect(texts).toContain(kept);
+      expect(texts.filter((_, index) => results[index] === 'created')).toEqual(overwrites ? texts : [kept]);
     };
     await Promise.all(names.map(race));
   });
 
-  test('passes the check of conditional writes, also a second time', async () => {
+  test('shows whether it has conditional writes, also a second time', async () => {
     const store = await open();
-    await expect(checkConditionalWrites(store)).resolves.toBeUndefined();
-    await expect(checkConditionalWrites(store)).resolves.toBeUndefined();
+    for (const _ of [1, 2]) expect(await hasConditionalWrites(store)).toBe(!overwrites);
   });
 
   test('rejects with the reason of an aborted signal, and changes nothing', async () => {

@@ -1,4 +1,4 @@
-/** Runs the suite of object stores over memory, a directory and the mock of S3. test/servers/seaweedfs.test.ts adds a real store. */
+/** Runs the suite of object stores over memory, a directory and the mock of S3. test/servers/ adds real stores. */
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import * as files from 'node:fs/promises';
@@ -12,7 +12,7 @@ import { createDirectoryObjectStore } from '../../src/storage/objects/directory-
 import { createMemoryObjectStore } from '../../src/storage/objects/memory-object-store.ts';
 import { openObjectStore } from '../../src/storage/objects/open-object-store.ts';
 import { fsyncDirectory } from '../../src/storage/store/data-directory.ts';
-import { type S3Mock, startS3Mock } from '../support/s3-mock.ts';
+import { refuseConditionalWrites, type S3Mock, startS3Mock } from '../support/s3-mock.ts';
 import { testObjectStore } from './object-store-conformance.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'tercet-objects-'));
@@ -51,4 +51,14 @@ describe.each([
     const location = `s3://bucket/a b+c&<d>'(é)%41/${stores++}`;
     return openObjectStore(location, settings, { clock, tlsOptions: () => ({ agent }) });
   });
+});
+
+describe('an object store in S3 that answers conditional writes with 501', () => {
+  let mock: S3Mock;
+  beforeAll(async () => {
+    mock = await startS3Mock();
+    mock.fault = refuseConditionalWrites;
+  });
+  afterAll(() => mock.close());
+  testObjectStore(() => openObjectStore(`s3://bucket/${stores++}`, mock.settings, { clock }), { overwrites: true });
 });

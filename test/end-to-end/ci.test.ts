@@ -11,7 +11,7 @@ import { root } from './build.ts';
 const real = ['bash', 'awk', 'dirname', 'env', 'mktemp', 'rm', 'tee'];
 const standIns = [
   ...['node', 'git', 'curl', 'tar', 'mount', 'cc', 'prlimit', 'apt-get', 'dpkg', 'sudo'],
-  ...['Xvfb', 'chromium', 'chromium-headless-shell', 'firefox', 'nginx', 'couchdb', 'weed'],
+  ...['Xvfb', 'chromium', 'chromium-headless-shell', 'firefox', 'nginx', 'couchdb', 'weed', 'garage'],
 ];
 
 /** `quick`, `others` and `micromamba` say as shell commands what `npm test`, the other runs and that program do. */
@@ -76,9 +76,9 @@ describe.skipIf(process.platform !== 'linux')('.ci/run', () => {
     expect([status, ...summary.slice(0, 2), last]).toEqual([1, 'FAILED: npm test', reason, `${sum}, 8 skipped`]);
   });
 
-  test('installs SeaweedFS for its job', () => {
-    const micromamba = '/bin/mkdir -p "$5/bin"; /bin/ln -s /bin/echo "$5/bin/weed"';
-    const run = runWith({ argv: ['platforms'], without: 'weed', micromamba, others: 'weed 1 passed, 0 failed' });
+  test.each(['weed', 'garage'])('installs the store %s for its job', (store) => {
+    const micromamba = `/bin/mkdir -p "$5/bin"; /bin/ln -s /bin/echo "$5/bin/${store}"`;
+    const run = runWith({ argv: ['platforms'], without: store, micromamba, others: `${store} 1 passed, 0 failed` });
     expect(run.last).toBe('1 passed, 0 failed');
   });
 

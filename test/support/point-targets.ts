@@ -39,6 +39,8 @@ export class PointTarget {
   skewMs = 0;
   /** No node can read these databases. */
   unread: readonly string[] = [];
+  /** The store has no conditional writes. */
+  overwrites = false;
   /** Runs before and after each request, and may throw. */
   fault: ((request: StoreRequest, phase: 'before' | 'after') => Promise<void> | void) | undefined;
   readonly #memory = createMemoryObjectStore(this.objects);
@@ -61,6 +63,7 @@ export class PointTarget {
     location: 'memory',
     put: (name, bytes) =>
       this.#request({ method: 'put', name, bytes: bytes.length }, async () => {
+        if (this.overwrites) this.objects.delete(name);
         const outcome = await this.#memory.put(name, bytes);
         if (outcome === 'created' && name.endsWith('.manifest')) this.points.push(this.#captured!);
         return outcome;

@@ -138,6 +138,11 @@ export async function startS3Mock({
   return mock;
 }
 
+/** A `fault` for the habit of Backblaze B2, as its users report it. */
+export function refuseConditionalWrites({ headers }: S3MockRequest): S3MockFault | undefined {
+  return headers['if-none-match'] === undefined ? undefined : { status: 501, code: 'NotImplemented' };
+}
+
 function parseRequest({ method, url = '', headers }: IncomingMessage, body: Buffer): S3MockRequest {
   const [path = '', query] = url.split('?');
   const segments = path.split('/').slice(1).map(decodeURIComponent);

@@ -44,7 +44,10 @@ export interface ListedObject {
 export interface ObjectStore {
   /** `s3://bucket/prefix` or a path, for messages. It has no credential. */
   readonly location: string;
-  /** Creates the object durably. `exists`: the name has other bytes, which stay. Equal bytes count as `created`, so a retry is safe. */
+  /**
+   * Creates the object durably. `exists`: the name has other bytes, which stay. Equal bytes count as `created`, so a retry is safe.
+   * A store without conditional writes (conditional-writes.ts) never says `exists`, and replaces the bytes.
+   */
   put(name: string, bytes: Uint8Array, options?: ObjectRequestOptions): Promise<'created' | 'exists'>;
   /** Undefined: there is no such object. A range that passes the end of the object gives the bytes up to there. */
   get(

@@ -140,10 +140,6 @@ function explainRefusal(answer: S3Answer, code: string | undefined, request: Fai
       return `the session token is wrong or has expired. Check ${placeOf('sessionToken')}`;
     case 'AccessDenied':
       return `the key (${placeOf('keyId')}) has no right to do that in the bucket "${address.bucket}". It needs ${rights[action]}`;
-    case 'NotImplemented':
-      return action === 'create'
-        ? 'the store has no conditional writes (If-None-Match), which Tercet needs'
-        : undefined;
     case 'InvalidObjectState':
       return 'the object is in an archive, from which the store has to restore it first';
     default:

@@ -7,12 +7,18 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { listAll } from '../../../test/conformance/object-store-conformance.ts';
 import { createAuthority } from '../../../test/network/certificates.ts';
-import { type S3Mock, type S3MockFault, signatureV4, startS3Mock } from '../../../test/support/s3-mock.ts';
+import {
+  refuseConditionalWrites,
+  type S3Mock,
+  type S3MockFault,
+  signatureV4,
+  startS3Mock,
+} from '../../../test/support/s3-mock.ts';
 import { TestClock } from '../../../test/support/test-clock.ts';
 import { waitUntil } from '../../../test/support/waiting.ts';
 import { toDnsLookupFunction } from '../../core/runtime/dns-lookups.ts';
 import type { Clock } from '../../core/runtime/ports.ts';
-import { checkConditionalWrites } from './conditional-writes.ts';
+import { hasConditionalWrites } from './conditional-writes.ts';
 import { ObjectStoreError, objectBytesMax } from './object-store.ts';
 import { type ObjectStoreContext, openObjectStore, type S3Settings } from './open-object-store.ts';
 
@@ -261,8 +267,19 @@ describe('wrong settings', () => {
   test('finds a store that ignores conditional writes, each time and without the right to delete', async () => {
     mock.rights.delete('delete');
     mock.ignores.add('if-none-match');
-    for (const store of [open(), open()])
-      expect(await failureOf(checkConditionalWrites(store))).toMatch(/^refused: .*ignores conditional writes/);
+    for (const store of [open(), open()]) expect(await hasConditionalWrites(store)).toBe(false);
+  });
+
+  test('leaves the condition out after a 501, unless the store has obeyed it before', async () => {
+    const [trusted, fresh] = [open(), open()];
+    expect(await hasConditionalWrites(trusted)).toBe(true);
+    mock.fault = refuseConditionalWrites;
+    expect(await failureOf(trusted.put('a', bytes))).toMatch(/^refused: .*501 NotImplemented/);
+    expect(await fresh.put('a', bytes)).toBe('created');
+    mock.requests.length = 0;
+    expect([await fresh.put('b', bytes), mock.requests.length]).toEqual(['created', 1]);
+    mock.fault = () => ({ status: 501, code: 'NotImplemented' });
+    expect(await failureOf(fresh.put('c', bytes))).toMatch(/^refused: .*501 NotImplemented/);
   });
 
   test('takes a new key from its file, and keeps the last one while the file is empty', async () => {

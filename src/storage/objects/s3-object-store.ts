@@ -20,6 +20,8 @@ const putAttemptsMax = 3;
 
 export function createS3ObjectStore({ location, keyPrefix }: S3Address, client: S3Client): ObjectStore {
   let isBucketChecked = false;
+  /** How the store treats `If-None-Match`. Callers rely on a store that has once obeyed it, so a later 501 is an error. */
+  let condition: 'unknown' | 'obeyed' | 'refused' = 'unknown';
 
   /**
    * Only the answer to a list shows that the endpoint and the bucket are right. Some stores create a mistyped bucket at the first
@@ -44,16 +46,26 @@ export function createS3ObjectStore({ location, keyPrefix }: S3Address, client: 
     return found === 'missing' ? undefined : found;
   };
 
+  async function upload(name: string, body: Uint8Array, signal?: AbortSignal): Promise<'created' | 'exists'> {
+    const isConditional = condition !== 'refused';
+    const headers = { ...(isConditional && { 'if-none-match': '*' }), 'content-type': 'application/octet-stream' };
+    const outcome = await client.request({ action: 'create', name, headers, body, signal }, (answer) =>
+      answer.status === 501 && isConditional && condition !== 'obeyed' ? 'refused' : readUpload(answer),
+    );
+    if (outcome === 'exists') condition = 'obeyed';
+    if (outcome !== 'refused') return outcome;
+    condition = 'refused';
+    return upload(name, body, signal);
+  }
+
   return {
     location,
     get,
     async put(name, body, { signal } = {}) {
       assertValidObject(name, body);
       await checkBucket(signal);
-      const headers = { 'if-none-match': '*', 'content-type': 'application/octet-stream' };
       for (let attempt = 0; attempt < putAttemptsMax; attempt += 1) {
-        const upload = await client.request({ action: 'create', name, headers, body, signal }, readUpload);
-        if (upload === 'created') return 'created';
+        if ((await upload(name, body, signal)) === 'created') return 'created';
         // The object may come from an earlier attempt whose answer was lost.
         const present = await get(name, { range: { start: 0, end: body.length + 1 }, signal });
         if (present !== undefined) return Buffer.compare(present, body) === 0 ? 'created' : 'exists';

@@ -5,7 +5,6 @@ import { OptionsError } from '../../core/config/config.ts';
 import { systemClock } from '../../core/runtime/system-clock.ts';
 import { systemRandom } from '../../core/runtime/system-random.ts';
 import type { BackupTarget } from '../../storage/database/backup-targets.ts';
-import { checkConditionalWrites } from '../../storage/objects/conditional-writes.ts';
 import { type ObjectStore, ObjectStoreError } from '../../storage/objects/object-store.ts';
 import { openObjectStore } from '../../storage/objects/open-object-store.ts';
 import { NodeAdminRequestError, type RunningNodeClient } from '../admin/running-node-client.ts';
@@ -79,7 +78,6 @@ async function addPoints(store: ObjectStore, { node, progress, values }: CliComm
     });
     const loss = describeLostPoints(store, known, backup.newestAtMs);
     if (loss !== undefined) progress.print(`Warning: ${loss}`);
-    await checkConditionalWrites(store, { signal });
     if (everyMs === undefined) return (await backup.runOnce()) ? 0 : incompleteBackupExitCode;
     await backup.runUntilAborted(everyMs, signal);
     return 0;

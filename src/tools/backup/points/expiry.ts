@@ -37,8 +37,9 @@ export async function expirePoints(store: ObjectStore, options: ExpiryOptions): 
   const expired = await chooseExpiredChains(archive, options);
   const doomed = [...archive.expiredObjects, ...(await findOrphans(archive))];
   for (const chain of expired) {
-    const { first } = chain;
-    const last = archive.chains[archive.chains.indexOf(chain) + 1]!.first - 1;
+    const index = archive.chains.indexOf(chain);
+    // A number that was only claimed lies between two chains, or before the first one, and may have data.
+    const [first, last] = [index === 0 ? 1 : chain.first, archive.chains[index + 1]!.first - 1];
     const name = pointObjectNames.expired(first, last);
     await store.put(name, encodePointRecord(first, { last }), { signal });
     doomed.push({ kind: 'expired', name, bytes: 0, number: first, last });

@@ -2,6 +2,7 @@
  * Appends points to a target, for continuous-backup.ts.
  *
  * 1. A manifest is written after all its data, and only if its number is free. A point without a manifest does not exist.
+ *    A conditional write makes sure of that, or else a claim (number-claims.ts).
  * 2. A writer that finds a manifest of another writer after its own last point stops. Only a writer with an interval goes on,
  *    after a single point of its own cluster.
  * 3. The positions are those of the stored points, so the next point has all that a failed one had.
@@ -12,6 +13,7 @@ import { OptionsError } from '../../../core/config/config.ts';
 import { assert } from '../../../core/errors/errors.ts';
 import { forEachConcurrently } from '../../../core/runtime/bounded-concurrency.ts';
 import type { Clock, RandomSource } from '../../../core/runtime/ports.ts';
+import { hasConditionalWrites } from '../../../storage/objects/conditional-writes.ts';
 import { type ObjectRequestOptions, type ObjectStore, objectBytesMax } from '../../../storage/objects/object-store.ts';
 import type { CapturedPoint, IncomingPiece } from '../capture/pieces.ts';
 import type { PointCapturer } from '../capture/point-capturer.ts';
@@ -27,6 +29,7 @@ import {
   pointsPerSummary,
   resultOrPointDamage,
 } from './manifest.ts';
+import { claimPointNumber } from './number-claims.ts';
 import { pointObjectNames } from './object-names.ts';
 import { PointArchive } from './point-archive.ts';
 import { PointDataWriter, pointReadsAtOnce } from './point-data.ts';
@@ -90,6 +93,7 @@ export class PointWriter {
   #newest = { number: 0, atMs: Number.NEGATIVE_INFINITY };
   /** The store has not answered a manifest with `created`, and may have it nevertheless. */
   #isInDoubt = false;
+  #needsClaims = false;
 
   private constructor(options: PointWriterOptions) {
     this.#options = options;
@@ -106,6 +110,7 @@ export class PointWriter {
     if (owner !== cluster && !beginsChain) throw anotherClusterError(store, `${owner}; this one is ${cluster}`);
     await writer.#load(archive, owner === cluster);
     if (beginsChain) [writer.#chain, writer.#founding] = [undefined, undefined];
+    writer.#needsClaims = !(await hasConditionalWrites(store, { signal }));
     return writer;
   }
 
@@ -225,10 +230,15 @@ export class PointWriter {
     const { captured, manifest, rows } = prepared;
     const encoded = encodePointRecord(point.number, manifest);
     this.#isInDoubt = true;
-    if ((await store.put(pointObjectNames.manifest(point.number), encoded, this.#request)) === 'exists') {
+    const taken = this.#needsClaims ? await claimPointNumber(store, point, this.#request) : undefined;
+    const name = pointObjectNames.manifest(point.number);
+    if (taken !== undefined || (await store.put(name, encoded, this.#request)) === 'exists') {
       await discardData();
       await this.#resolveDoubt();
-      if (this.#newest.number < point.number) throw new AnotherPointWriterError(store);
+      if (this.#newest.number >= point.number) return undefined;
+      if (taken === undefined) throw new AnotherPointWriterError(store);
+      this.#newest = { ...this.#newest, number: taken };
+      this.#endChain(`An interrupted attempt or another command has claimed point ${taken}.`);
       return undefined;
     }
     this.#isInDoubt = false;

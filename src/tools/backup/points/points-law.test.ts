@@ -4,6 +4,7 @@
  */
 
 import { createHash } from 'node:crypto';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { sizeOfRun } from '../../../../test/runner/cases.ts';
 import { dayMs, minuteMs, PointTarget } from '../../../../test/support/point-targets.ts';
@@ -50,10 +51,10 @@ async function expectRestores(target: PointTarget, atMs: number, mayBeDamaged = 
   );
 }
 
-test.each(seeds)(
-  'each time within --keep restores, after failures, restarts and second commands: seed %i',
-  async (seed) => {
-    const target = new PointTarget(seed);
+test.each(seeds.flatMap((seed) => [false, true].map((overwrites) => ({ seed, overwrites }))))(
+  'each time within --keep restores, after failures, restarts and second commands: seed $seed, overwrites $overwrites',
+  async ({ overwrites, seed }) => {
+    const target = Object.assign(new PointTarget(seed), { overwrites });
     const { clock, random } = target;
     const options = { keepMs: seed % 4 === 0 ? undefined : keepMs };
     const commands: (ContinuousBackup | undefined)[] = [];
@@ -87,6 +88,72 @@ test('a command stops when the number of its full point is free only because tha
   await expect(target.addPoint(stalled)).rejects.toThrow(AnotherPointWriterError);
 });
 
+test.each(seeds)(
+  'commands that race and stall in a store without conditional writes overwrite no manifest: seed %i',
+  async (seed) => {
+    const target = Object.assign(new PointTarget(seed), { overwrites: true });
+    const { random } = target;
+    target.fault = async () => {
+      for (let ticks = random.chance(0.05) ? 100 : random.between(0, 2); ticks > 0; ticks -= 1) await nextTick();
+      if (random.chance(0.01)) throw outage;
+    };
+    const run = async (everyMs: number | undefined) => {
+      let command: ContinuousBackup | undefined;
+      for (let step = 0; step < 25; step += 1) {
+        // The model's capture is no snapshot, so the cluster only grows.
+        target.write('a');
+        try {
+          command ??= await target.start({ everyMs });
+          await target.addPoint(command);
+        } catch (error) {
+          if (error !== outage && !(error instanceof AnotherPointWriterError)) throw error;
+          if (error !== outage) command = undefined;
+        }
+      }
+    };
+    await Promise.all([minuteMs, minuteMs, undefined].map(run));
+    target.fault = undefined;
+    await target.addPoint(await target.start());
+    expect(target.names(/manifest/)).toHaveLength(target.points.length);
+    expect((await target.verify()).chains.flatMap(({ damage }) => damage)).toEqual([]);
+    expect((await target.restore()).content).toEqual(target.content);
+  },
+);
+
+test('a command that stalls before its manifest breaks no chain, and then stops', async () => {
+  const target = Object.assign(new PointTarget(), { overwrites: true });
+  const stalled = await target.start();
+  await target.addPoint(stalled);
+  target.fault = async ({ method, name }) => {
+    if (method !== 'put' || !name.endsWith('.manifest')) return;
+    target.fault = undefined;
+    const other = await target.start();
+    for (const _ of [1, 2]) await target.addPoint(other);
+  };
+  await target.addPoint(stalled);
+  expect(target.printed).toContain(
+    'An interrupted attempt or another command has claimed point 2. A full point begins a new chain.',
+  );
+  await expect(target.addPoint(stalled)).rejects.toThrow(AnotherPointWriterError);
+  expect((await target.verify()).chains.map(({ whole }) => whole.map(({ number }) => number))).toEqual([
+    [1, 2],
+    [3, 4],
+  ]);
+});
+
+test('the data of a first point that was only claimed expires with the first chain', async () => {
+  const target = Object.assign(new PointTarget(), { overwrites: true });
+  target.write('a');
+  const command = await target.start({ keepMs });
+  target.fault = ({ name }) => {
+    if (name.endsWith('.manifest')) throw outage;
+  };
+  await expect(target.addPoint(command)).rejects.toBe(outage);
+  target.fault = undefined;
+  for (const _ of [1, 2, 3]) await target.addPoint(command, keepMs);
+  expect(target.names(/0[12]\./)).toEqual([]);
+});
+
 test('a command that dies at any request of a point and its expiry leaves whole points, and the next one clears up', async () => {
   for (let halfSteps = 0, isDone = false; !isDone; halfSteps += 1) {
     const target = new PointTarget();
@@ -108,7 +175,9 @@ test('a command that dies at any request of a point and its expiry leaves whole 
     await target.addPoint(await target.start({ keepMs }));
     const kept = (await target.verify()).chains.flatMap(({ whole }) => whole);
     expect(kept[0]!.number).toBe(3);
-    expect(target.objects.size).toBe(kept.reduce((sum, { objects }) => sum + 1 + objects.length, 0));
+    expect(target.names(/manifest|data|expired/)).toHaveLength(
+      kept.reduce((sum, { objects }) => sum + 1 + objects.length, 0),
+    );
   }
 });
 
