@@ -73,6 +73,7 @@ export function testObjectStore(
       expect(await listNames(text, ''), `prefix ${text}`).toEqual(names.filter((name) => name.startsWith(text)));
     for (const text of positions)
       expect(await listNames('', text), `after ${text}`).toEqual(names.filter((name) => name > text));
+    expect(await listNames('b/', 'a/B'), 'after a name in an earlier folder').toEqual(['b/_']);
   });
 
   test('keeps an object of the largest size, and reads its ranges', async () => {

@@ -5,7 +5,7 @@ import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { startS3Mock } from '../support/s3-mock.ts';
+import { refuseConditionalWrites, startS3Mock } from '../support/s3-mock.ts';
 import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestNode, type TestProcess } from './harness.ts';
 
@@ -178,6 +178,40 @@ test("a bucket needs no right to delete, and points need the attachments' bucket
   expect((await run(other, 'restore', ['--database', 'photos', '--as', 'later'])).code).toBe(0);
   expect(await documentsAt(other, 'later')).toEqual(await documentsAt(node, 'photos'));
   expect(s3.requests.filter(({ action }) => action === 'delete')).toEqual([]);
+});
+
+test('points work in a bucket that answers conditions with 501, archives old objects and keeps versions', async () => {
+  const s3 = await startS3Mock();
+  onTestFinished(() => s3.close());
+  const run = async (command: string, ...words: readonly string[]) => {
+    const argv = [command, `s3://${s3.bucket}/cold`, ...words, ...s3.flags, '--url', other.url];
+    const started = harness.run(argv, { environment: { TERCET_ADMIN: admin, ...s3.environment } });
+    return `${await started.exited} ${started.output()}`;
+  };
+  let archived: readonly string[] = [];
+  s3.fault = (request) => {
+    const { action, key } = request;
+    if (action === 'get' && archived.includes(key)) return { status: 403, code: 'InvalidObjectState' };
+    if (action === 'delete' && s3.objects.delete(key))
+      return { status: 204, headers: { 'x-amz-delete-marker': 'true' } };
+    return refuseConditionalWrites(request);
+  };
+  await ask(other, 'PUT', '/cold');
+  for (const _ of [1, 2]) expect(await run('backup', '--full')).toMatch(/^0 /);
+  const earlier = new Date().toISOString();
+  archived = [...s3.objects.keys()];
+  await ask(other, 'PUT', '/cold/first', {});
+
+  const added = await run('backup');
+  expect(added).toMatch(/^0 The last chain is archived: .*full point/s);
+  expect(added).not.toContain('Warning');
+  expect(await run('backup', '--list')).toMatch(/^0 .*Archived: 2 more points/s);
+  expect(await run('backup', '--verify')).toMatch(/^0 .*archived objects, which were not checked/s);
+  expect(await run('restore', '--database', 'cold', '--as', 'warm')).toMatch(/^0 /);
+  expect(await documentsAt(other, 'warm')).toEqual(await documentsAt(other, 'cold'));
+  expect(await run('restore', '--at', earlier, '--dry-run')).toMatch(/^1 .*The point is archived.*points 1 to 2/s);
+  expect(await run('backup', '--keep', '0s')).toMatch(/^0 .*Expired: 2 points in an archive.*has versioning/s);
+  expect(archived.filter((key) => s3.objects.has(key))).toEqual(['cold/conditional-write-check']);
 });
 
 test('points of format 1 restore', async () => {

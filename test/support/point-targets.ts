@@ -2,7 +2,7 @@
 
 import { SeededRandom } from '../../simulation/random.ts';
 import { createMemoryObjectStore } from '../../src/storage/objects/memory-object-store.ts';
-import type { ObjectStore } from '../../src/storage/objects/object-store.ts';
+import { ArchivedObjectError, type ObjectStore } from '../../src/storage/objects/object-store.ts';
 import type { CapturedPiece, CaptureOptions } from '../../src/tools/backup/capture/pieces.ts';
 import type { PointCapturer } from '../../src/tools/backup/capture/point-capturer.ts';
 import { ContinuousBackup, type ContinuousBackupOptions } from '../../src/tools/backup/points/continuous-backup.ts';
@@ -41,6 +41,8 @@ export class PointTarget {
   unread: readonly string[] = [];
   /** The store has no conditional writes. */
   overwrites = false;
+  /** The names of objects that cannot be read. */
+  readonly archived = new Set<string>();
   /** Runs before and after each request, and may throw. */
   fault: ((request: StoreRequest, phase: 'before' | 'after') => Promise<void> | void) | undefined;
   readonly #memory = createMemoryObjectStore(this.objects);
@@ -71,6 +73,7 @@ export class PointTarget {
     get: (name, options) =>
       this.#request({ method: 'get', name, bytes: 0 }, async (request) => {
         const bytes = await this.#memory.get(name, options);
+        if (bytes && this.archived.has(name)) throw new ArchivedObjectError(`${name} is in an archive.`);
         request.bytes = bytes?.length ?? 0;
         return bytes;
       }),

@@ -11,6 +11,11 @@
 
 import assert from 'node:assert';
 
+/** For the commands that delete, when {@link ObjectStore.hasKeptDeletedObjects}. */
+export function explainKeptVersions(location: string): string {
+  return `The bucket of ${location} has versioning, so it still holds the deleted objects, also their erased data. Give it a lifecycle rule that expires noncurrent versions.`;
+}
+
 /** No object is larger, so an upload is one request. */
 export const objectBytesMax = 8_000_000;
 
@@ -61,6 +66,8 @@ export interface ObjectStore {
   list(prefix: string, options?: ObjectRequestOptions & { readonly after?: string }): AsyncIterable<ListedObject>;
   /** A missing object is no error. */
   delete(name: string, options?: ObjectRequestOptions): Promise<void>;
+  /** Whether the answer to a `delete` has shown that versioning keeps the bytes. Asking the bucket would need another right. */
+  hasKeptDeletedObjects?(): boolean;
 }
 
 /**
@@ -79,5 +86,15 @@ export class ObjectStoreError extends Error {
     super(message);
     this.name = 'ObjectStoreError';
     this.kind = kind;
+  }
+}
+
+/**
+ * The store has the object, and does not give its bytes: a lifecycle rule has archived it, or its KMS key is disabled. Old objects
+ * end like this by the operator's own choice, so it is no damage, and says nothing about other objects.
+ */
+export class ArchivedObjectError extends ObjectStoreError {
+  constructor(message: string) {
+    super('refused', message);
   }
 }

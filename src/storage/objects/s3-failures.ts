@@ -4,7 +4,7 @@
  */
 
 import { explainTlsError } from '../../core/runtime/tls-errors.ts';
-import { ObjectStoreError, objectBytesMax } from './object-store.ts';
+import { ArchivedObjectError, ObjectStoreError, objectBytesMax } from './object-store.ts';
 import type { S3Address } from './s3-address.ts';
 import type { S3Credentials } from './s3-credentials.ts';
 import type { S3Answer, S3ExchangeOutcome } from './s3-exchange.ts';
@@ -30,6 +30,10 @@ const passingCodes: ReadonlySet<string> = new Set([
   ...['ConditionalRequestConflict', 'OperationAborted'],
   ...['RequestTimeout', 'IncompleteBody', 'BadDigest', 'XAmzContentSHA256Mismatch'],
 ]);
+/** For a read, these concern one object. */
+const archiveCodes: ReadonlySet<string> = new Set([
+  ...['InvalidObjectState', 'KMS.DisabledException', 'KMS.KMSInvalidStateException', 'KMS.NotFoundException'],
+]);
 /** S3 refuses a signature whose time differs more from its own. */
 const clockSkewMsMax = 15 * 60_000;
 
@@ -44,7 +48,9 @@ export function explainS3Failure(outcome: S3ExchangeOutcome, request: FailedRequ
   const { action, name, address } = request;
   const [kind, cause] = explain(outcome, request);
   const subject = name === undefined ? address.location : `${address.location}/${name}`;
-  return new ObjectStoreError(kind, `Cannot ${action} ${subject}: ${cause}.`);
+  const message = `Cannot ${action} ${subject}: ${cause}.`;
+  const code = action === 'read' && outcome.kind === 'answered' ? s3ErrorField(outcome, 'Code') : undefined;
+  return archiveCodes.has(code ?? '') ? new ArchivedObjectError(message) : new ObjectStoreError(kind, message);
 }
 
 function explain(outcome: S3ExchangeOutcome, request: FailedRequest): Explanation {
@@ -123,7 +129,9 @@ function explainRefusal(answer: S3Answer, code: string | undefined, request: Fai
     const by = skewMs > 60_000 ? ` by ${Math.round(skewMs / 60_000)} minutes` : '';
     return `the clocks of this machine and of the store differ${by}. Set the wrong one`;
   }
-  switch (code) {
+  const denial = code === 'AccessDenied' ? s3DenialFromMessage(s3ErrorField(answer, 'Message') ?? '') : undefined;
+  if (code?.startsWith('KMS.')) return 'the store cannot use the KMS key. Check that the key exists and is enabled';
+  switch (denial ?? code) {
     case 'NoSuchBucket':
       return `the bucket "${address.bucket}" does not exist at ${store}. Create it, or correct its name`;
     case 'InvalidBucketName':
@@ -140,6 +148,8 @@ function explainRefusal(answer: S3Answer, code: string | undefined, request: Fai
       return `the session token is wrong or has expired. Check ${placeOf('sessionToken')}`;
     case 'AccessDenied':
       return `the key (${placeOf('keyId')}) has no right to do that in the bucket "${address.bucket}". It needs ${rights[action]}`;
+    case 'KmsAccessDenied':
+      return `the key (${placeOf('keyId')}) has no right to use the KMS key of the bucket "${address.bucket}". It needs ${action === 'create' ? 'kms:GenerateDataKey' : 'kms:Decrypt'}`;
     case 'InvalidObjectState':
       return 'the object is in an archive, from which the store has to restore it first';
     default:
@@ -147,6 +157,13 @@ function explainRefusal(answer: S3Answer, code: string | undefined, request: Fai
         ? `${store} refuses the request. Check ${placeOf('keyId')}, its secret and its rights`
         : undefined;
   }
+}
+
+/** Amazon sends `AccessDenied` for the rights of KMS too, and Garage for a wrong key. Only their words tell these apart. */
+function s3DenialFromMessage(text: string): string | undefined {
+  if (/perform: kms:|customer master key/.test(text)) return 'KmsAccessDenied';
+  if (text.startsWith('Forbidden: No such key')) return 'InvalidAccessKeyId';
+  return text.startsWith('Forbidden: Invalid signature') ? 'SignatureDoesNotMatch' : undefined;
 }
 
 const describeEndpoint = ({ endpoint }: S3Address) => `${endpoint} (--s3-endpoint)`;

@@ -19,7 +19,7 @@ import { waitUntil } from '../../../test/support/waiting.ts';
 import { toDnsLookupFunction } from '../../core/runtime/dns-lookups.ts';
 import type { Clock } from '../../core/runtime/ports.ts';
 import { hasConditionalWrites } from './conditional-writes.ts';
-import { ObjectStoreError, objectBytesMax } from './object-store.ts';
+import { ArchivedObjectError, ObjectStoreError, objectBytesMax } from './object-store.ts';
 import { type ObjectStoreContext, openObjectStore, type S3Settings } from './open-object-store.ts';
 
 const bytes = Buffer.from('0123456789');
@@ -204,6 +204,30 @@ describe('wrong settings', () => {
     expect(await store.get('old')).toEqual(bytes);
     expect(await failureOf(store.get('missing'))).toContain('Without s3:ListBucket, a missing object');
     expect(await failureOf(listAll(store))).toContain('It needs s3:ListBucket');
+  });
+
+  test('names a missing right of KMS, and a KMS key that is disabled', async () => {
+    const store = await openInUse();
+    const denied = (text: string) => ({
+      status: 403,
+      body: `<Error><Code>AccessDenied</Code><Message>User: WRONG is not authorized to perform: ${text}</Message></Error>`,
+    });
+    mock.failNext(...['kms:GenerateDataKey', 'kms:Decrypt', 's3:PutObject on kms-files'].map(denied));
+    expect(await failureOf(store.put('a', bytes))).toContain('It needs kms:GenerateDataKey (403');
+    expect(await failureOf(store.get('old'))).toContain('It needs kms:Decrypt (403');
+    expect(await failureOf(store.put('a', bytes))).toContain('It needs s3:PutObject');
+    mock.failNext({ status: 400, code: 'KMS.DisabledException' });
+    expect(await failureOf(store.put('a', bytes))).toMatch(/^refused: .*cannot use the KMS key/);
+  });
+
+  test.each([
+    { status: 403, code: 'InvalidObjectState' },
+    { status: 400, code: 'KMS.DisabledException' },
+  ])('an object that gives $code is archived, and still exists', async (answer) => {
+    const store = await openInUse();
+    mock.fault = ({ action }) => (action === 'get' ? answer : undefined);
+    await expect(store.get('old')).rejects.toThrow(ArchivedObjectError);
+    expect(await store.put('old', Buffer.from('other'))).toBe('exists');
   });
 
   test('names a wrong clock', async () => {

@@ -4,6 +4,7 @@
  */
 
 import {
+  ArchivedObjectError,
   assertValidObject,
   isObjectName,
   type ObjectByteRange,
@@ -22,6 +23,7 @@ export function createS3ObjectStore({ location, keyPrefix }: S3Address, client: 
   let isBucketChecked = false;
   /** How the store treats `If-None-Match`. Callers rely on a store that has once obeyed it, so a later 501 is an error. */
   let condition: 'unknown' | 'obeyed' | 'refused' = 'unknown';
+  let hasKeptDeletedObjects = false;
 
   /**
    * Only the answer to a list shows that the endpoint and the bucket are right. Some stores create a mistyped bucket at the first
@@ -61,13 +63,17 @@ export function createS3ObjectStore({ location, keyPrefix }: S3Address, client: 
   return {
     location,
     get,
+    hasKeptDeletedObjects: () => hasKeptDeletedObjects,
     async put(name, body, { signal } = {}) {
       assertValidObject(name, body);
       await checkBucket(signal);
       for (let attempt = 0; attempt < putAttemptsMax; attempt += 1) {
         if ((await upload(name, body, signal)) === 'created') return 'created';
         // The object may come from an earlier attempt whose answer was lost.
-        const present = await get(name, { range: { start: 0, end: body.length + 1 }, signal });
+        const present = await get(name, { range: { start: 0, end: body.length + 1 }, signal }).catch(
+          (error: unknown) => (error instanceof ArchivedObjectError ? 'archived' : Promise.reject(error)),
+        );
+        if (present === 'archived') return 'exists';
         if (present !== undefined) return Buffer.compare(present, body) === 0 ? 'created' : 'exists';
       }
       const cause = 'the store says that it exists, and cannot find it';
@@ -77,7 +83,8 @@ export function createS3ObjectStore({ location, keyPrefix }: S3Address, client: 
       // SeaweedFS leaves objects out when a prefix ends inside a segment and the list goes on in a folder below it.
       const folder = prefix.slice(0, prefix.lastIndexOf('/') + 1);
       const query = { 'list-type': '2', 'encoding-type': 'url', prefix: keyPrefix + folder };
-      let position: Record<string, string> = after === '' ? {} : { 'start-after': keyPrefix + after };
+      // Garage lists nothing when `start-after` and another key come before the prefix.
+      let position: Record<string, string> = after <= folder ? {} : { 'start-after': keyPrefix + after };
       for (let last = ''; ; ) {
         const page = await client.request({ action: 'list', query: { ...query, ...position }, signal }, (answer) => {
           const read = readPage(answer);
@@ -103,9 +110,10 @@ export function createS3ObjectStore({ location, keyPrefix }: S3Address, client: 
     async delete(name, { signal } = {}) {
       assertValidObject(name);
       await checkBucket(signal);
-      await client.request({ action: 'delete', name, signal }, (answer) =>
-        answer.status === 204 || isMissing(answer) ? 'deleted' : undefined,
+      const { headers } = await client.request({ action: 'delete', name, signal }, (answer) =>
+        answer.status === 204 || isMissing(answer) ? answer : undefined,
       );
+      hasKeptDeletedObjects ||= headers['x-amz-delete-marker'] === 'true';
     },
   };
 }

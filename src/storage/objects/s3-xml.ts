@@ -10,7 +10,10 @@ export interface S3ListPage {
 }
 
 /** The text of an element of an error. Undefined also if the answer is no error of S3. */
-export function s3ErrorField({ status, body }: S3Answer, element: 'Code' | 'Region' | 'Endpoint'): string | undefined {
+export function s3ErrorField(
+  { status, body }: S3Answer,
+  element: 'Code' | 'Message' | 'Region' | 'Endpoint',
+): string | undefined {
   if (status < 300) return undefined;
   const xml = body.toString('utf8', 0, 16_384);
   return /<Error[\s>]/.test(xml) ? textOf(xml, element) : undefined;

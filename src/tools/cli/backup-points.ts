@@ -125,6 +125,7 @@ async function verify(
   const result = await verifyPoints(store, { openBucket, progress });
   progress.clear();
   process.stdout.write(formatPointsVerification(result));
+  if (result.chains.at(-1)?.isArchived) return 1;
   const loss = describeLostPoints(store, known, result.chains.at(-1)?.chain.lastAtMs ?? 0);
   if (loss !== undefined) process.stdout.write(`${loss}\n`);
   const isDamaged =

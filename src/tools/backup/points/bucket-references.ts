@@ -7,7 +7,7 @@ import { OptionsError } from '../../../core/config/config.ts';
 import { readBucketContent } from '../../../storage/objects/content-objects.ts';
 import { type ObjectStore, ObjectStoreError } from '../../../storage/objects/object-store.ts';
 import { quotedIdOfBackupLine } from '../format/line-contents.ts';
-import { DamagedPointError, type LocatedBucketContent, type PointContentRow } from './manifest.ts';
+import { ArchivedPointError, DamagedPointError, type LocatedBucketContent, type PointContentRow } from './manifest.ts';
 import type { PointArchive } from './point-archive.ts';
 
 /** Opens the bucket that a line names, with the operator's settings. @throws OptionsError */
@@ -45,7 +45,7 @@ export async function* readBucketReferences(archive: PointArchive): AsyncGenerat
       const { location } = archive.store;
       throw new ObjectStoreError(
         'damaged',
-        `The backup in ${location} is damaged: ${error.message} Put that object back, or wait until its chain expires. To give the chain up now, run the backup with --full, and then delete the objects of the points ${chain.first} to ${chain.last}.`,
+        `The backup in ${location} is ${error instanceof ArchivedPointError ? 'archived' : 'damaged'}: ${error.message} Put that object back, or wait until its chain expires. To give the chain up now, run the backup with --full, and then delete the objects of the points ${chain.first} to ${chain.last}.`,
       );
     }
   }

@@ -6,6 +6,7 @@
 import type { Clock, RandomSource } from '../../../core/runtime/ports.ts';
 import type { ObjectRequestOptions, ObjectStore } from '../../../storage/objects/object-store.ts';
 import {
+  ArchivedPointError,
   type ChainDamageNote,
   DamagedPointError,
   encodePointRecord,
@@ -27,7 +28,7 @@ export type ChainCheckResult =
   | { readonly kind: 'intact' }
   /** The target has a later point than the monitor knows. */
   | { readonly kind: 'continued' }
-  | { readonly kind: 'damaged'; readonly reason: string };
+  | { readonly kind: 'damaged' | 'archived'; readonly reason: string };
 
 interface ChainObject {
   readonly name: string;
@@ -72,6 +73,7 @@ export class ChainMonitor {
     const result = await resultOrPointDamage(this.#check());
     if (!(result instanceof DamagedPointError)) return result;
     const note = { from: result.number, reason: result.message };
+    if (result instanceof ArchivedPointError) return { kind: 'archived', reason: result.message };
     await noteChainDamage(this.#ports.store, this.#first, note, this.#request);
     return { kind: 'damaged', reason: result.message };
   }

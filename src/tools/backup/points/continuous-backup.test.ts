@@ -31,7 +31,8 @@ describe('costs', () => {
     target.requests.length = 0;
     for (let count = 1; count < 1_005; count += 1) await target.addPoint(command);
     const puts = target.requests.filter(({ method }) => method === 'put');
-    expect(puts).toHaveLength(1_004 + 10);
+    // The others are the summaries, and the name that dates the chain.
+    expect(puts).toHaveLength(1_004 + 10 + 1);
     expect(puts.reduce((sum, { bytes }) => sum + bytes, 0) / 1_004).toBeLessThan(300);
     expect(target.requests.length / 1_004).toBeLessThan(2.3);
     for (const read of [() => target.start(), () => target.restore(), () => listOf(target)]) {

@@ -1,7 +1,7 @@
 /** Runs `tercet backup TARGET`: one point, or a point at each interval until the signal aborts. Expiry runs beside the points. */
 
 import { sleepUnlessAborted } from '../../../core/runtime/sleep.ts';
-import { ObjectStoreError } from '../../../storage/objects/object-store.ts';
+import { explainKeptVersions, ObjectStoreError } from '../../../storage/objects/object-store.ts';
 import { NodeAdminRequestError } from '../../admin/running-node-client.ts';
 import { formatByteSize, formatCountWithNoun } from '../../reporting/counts.ts';
 import type { CliProgressReporter } from '../../reporting/progress.ts';
@@ -138,8 +138,11 @@ export class ContinuousBackup {
     // A point may have made another expiry due while this one ran.
     if (this.#expiryState.kind === 'running')
       this.#expiryState = nextCutoffMs === undefined ? { kind: 'idle' } : { kind: 'scheduled', cutoffMs: nextCutoffMs };
-    for (const { first, last, lastAtMs } of expired)
-      progress.print(`Expired: ${formatCountWithNoun(last - first + 1, 'point')} up to ${formatPointTime(lastAtMs)}.`);
+    for (const { first, isArchived, last, lastAtMs } of expired) {
+      const when = isArchived ? 'in an archive' : `up to ${formatPointTime(lastAtMs)}`;
+      progress.print(`Expired: ${formatCountWithNoun(last - first + 1, 'point')} ${when}.`);
+    }
+    if (expired.length > 0 && store.hasKeptDeletedObjects?.()) progress.print(explainKeptVersions(store.location));
   }
 }
 

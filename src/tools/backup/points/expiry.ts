@@ -5,14 +5,15 @@
  * 1. A chain stays if it is the newest, or has a point after the cutoff.
  * 2. Of the chains that began by the cutoff, all stay down to the first that can be restored. The first that can be restored
  *    without gaps stays too. Both are read before anything is deleted.
- * 3. A marker hides a chain before its first object is deleted, and is deleted last. So no reader meets half a chain.
+ * 3. An archived chain cannot be read. It counts as whole if no check has found damage in it, and a later chain is read and whole.
+ * 4. A marker hides a chain before its first object is deleted, and is deleted last. So no reader meets half a chain.
  */
 
 import { forEachConcurrently } from '../../../core/runtime/bounded-concurrency.ts';
 import type { ObjectRequestOptions, ObjectStore } from '../../../storage/objects/object-store.ts';
 import { formatCount } from '../../reporting/counts.ts';
 import type { CliProgressReporter } from '../../reporting/progress.ts';
-import { encodePointRecord, isCompletePoint, type PointManifest } from './manifest.ts';
+import { ArchivedPointError, encodePointRecord, isCompletePoint } from './manifest.ts';
 import { type PointObject, pointObjectNames } from './object-names.ts';
 import { chainsBegunBy, PointArchive, type PointChain } from './point-archive.ts';
 import { pointReadsAtOnce } from './point-data.ts';
@@ -23,6 +24,13 @@ interface ExpiryOptions extends ObjectRequestOptions {
   readonly cutoffMs: number;
   readonly progress: CliProgressReporter;
 }
+
+/**
+ * - `whole`: the chain can be restored without gaps. `incomplete`: only with gaps.
+ * - `archived`: only an archive keeps the check from finding it whole.
+ * - `unusable`: the chain is damaged, or may have begun after the cutoff.
+ */
+type ChainState = 'whole' | 'incomplete' | 'archived' | 'unusable';
 
 export interface PointsExpiryResult {
   readonly expired: readonly PointChain[];
@@ -58,20 +66,15 @@ export async function expirePoints(store: ObjectStore, options: ExpiryOptions): 
   return { expired, nextCutoffMs: later.length > 0 ? Math.min(...later) : undefined };
 }
 
-/** Rules 1 and 2. Goes back from the cutoff to the first chain that can be restored. A whole chain can be restored without gaps. */
+/** Rules 1 to 3. Goes back from the cutoff to the first chain that can be restored. */
 async function chooseExpiredChains(archive: PointArchive, options: ExpiryOptions): Promise<PointChain[]> {
   const { cutoffMs, progress } = options;
   const old = chainsBegunBy(archive.chains, cutoffMs);
   const mayExpire = (chain: PointChain) => chain !== archive.chains.at(-1) && chain.lastAtMs <= cutoffMs;
-  const isIntact = async (manifests: readonly PointManifest[]) =>
-    manifests.length > 0 &&
-    (await findDamagedData(archive, manifests, (text) => progress.show(`Checking before expiry: ${text}`))).length ===
-      0;
-  const isRestorable = (manifests: readonly PointManifest[]) => isIntact(manifests.slice(0, 1));
-  const isWhole = (manifests: readonly PointManifest[]) =>
-    isIntact(manifests.slice(0, manifests.findIndex(isCompletePoint) + 1));
-  const findWhole = async (chains: readonly PointChain[]) => {
-    for (const chain of chains) if (await isWhole((await archive.readChain(chain)).manifests)) return chain;
+  const check = (chain: PointChain) =>
+    checkChain(archive, chain, (text) => progress.show(`Checking before expiry: ${text}`));
+  const findFirst = async (chains: readonly PointChain[], state: ChainState) => {
+    for (const chain of chains) if ((await check(chain)) === state) return chain;
     return undefined;
   };
 
@@ -79,14 +82,29 @@ async function chooseExpiredChains(archive: PointArchive, options: ExpiryOptions
     const older = old.slice(index + 1);
     const candidates = older.filter(mayExpire);
     if (candidates.length === 0) break;
-    const { manifests } = await archive.readChain(chain);
-    if (await isWhole(manifests)) return candidates;
-    if (await isRestorable(manifests)) {
-      const whole = await findWhole(older);
+    const state = await check(chain);
+    if (state === 'whole') return candidates;
+    if (state === 'archived') {
+      const whole = await findFirst(archive.chains.filter(({ first }) => first > chain.first).reverse(), 'whole');
+      return whole === undefined ? [] : candidates.filter((candidate) => candidate !== whole);
+    }
+    if (state === 'incomplete') {
+      const whole = (await findFirst(older, 'whole')) ?? (await findFirst(older, 'archived'));
       return candidates.filter((candidate) => candidate !== whole);
     }
   }
   return [];
+}
+
+async function checkChain(archive: PointArchive, chain: PointChain, show: (text: string) => void): Promise<ChainState> {
+  const { damage, manifests } = await archive.readChain(chain);
+  const readUpTo = (index: number) => findDamagedData(archive, manifests.slice(0, index + 1), show);
+  const complete = manifests.findIndex(isCompletePoint);
+  const failures = complete < 0 ? [damage] : await readUpTo(complete);
+  if (failures.length === 0) return 'whole';
+  const isUnsuspected = chain.isDated && !archive.objects.has(pointObjectNames.damage(chain.first));
+  if (isUnsuspected && failures.every((failure) => failure instanceof ArchivedPointError)) return 'archived';
+  return manifests.length > 0 && (await readUpTo(0)).length === 0 ? 'incomplete' : 'unusable';
 }
 
 /** Data whose number another attempt has taken, in the newest chain. Orphans in earlier chains expire with those. */

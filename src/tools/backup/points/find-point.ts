@@ -1,9 +1,15 @@
 /** Finds the point for a time, and the last whole point before a damaged one, for `tercet restore --at`. */
 
 import { OptionsError } from '../../../core/config/config.ts';
-import type { ObjectStore } from '../../../storage/objects/object-store.ts';
+import { type ObjectStore, ObjectStoreError } from '../../../storage/objects/object-store.ts';
 import type { CliProgressReporter } from '../../reporting/progress.ts';
-import { DamagedPointError, formatPointTime, type PointManifest, resultOrPointDamage } from './manifest.ts';
+import {
+  ArchivedPointError,
+  DamagedPointError,
+  formatPointTime,
+  type PointManifest,
+  resultOrPointDamage,
+} from './manifest.ts';
 import { type PieceSpoolOptions, withSpooledPieces } from './piece-spool.ts';
 import { chainsBegunBy, PointArchive } from './point-archive.ts';
 
@@ -51,12 +57,20 @@ export async function openArchiveWithPoints(store: ObjectStore): Promise<PointAr
   throw new OptionsError(`${store.location} has no points: name the target of "tercet backup TARGET --every 1m".`);
 }
 
-/** Names the last whole point, which it has read to be sure. */
+/** Names the last whole point, which it has read to be sure. For an archived point, it names the objects to fetch. */
 export async function explainPointDamage(
   archive: PointArchive,
   damage: DamagedPointError,
   options: PieceSpoolOptions,
-): Promise<OptionsError> {
+): Promise<OptionsError | ObjectStoreError> {
+  if (damage instanceof ArchivedPointError) {
+    const { first, last } = archive.chains.findLast(({ first }) => first <= damage.number)!;
+    const advice = `Make the objects of the points ${first} to ${last} readable, or name a later point with --at.`;
+    return new ObjectStoreError(
+      'refused',
+      `The point is archived, and nothing is restored. ${damage.message} ${advice}`,
+    );
+  }
   const whole = await findWholePointBefore(archive, damage.number, options);
   const advice =
     whole === undefined

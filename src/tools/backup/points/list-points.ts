@@ -4,6 +4,7 @@ import type { ObjectStore } from '../../../storage/objects/object-store.ts';
 import type { CliProgressReporter } from '../../reporting/progress.ts';
 import { openArchiveWithPoints } from './find-point.ts';
 import {
+  ArchivedPointError,
   type ChainDamageNote,
   DamagedPointError,
   type PointManifest,
@@ -17,7 +18,7 @@ export interface ListedChain {
   readonly chain: PointChain;
   /** The points before the first damage that is known. */
   readonly points: readonly { readonly manifest: PointManifest; readonly bytes: number }[];
-  /** Why the later points of the chain are left out. */
+  /** Why the later points of the chain are left out. Without damage, they are archived. */
   readonly damage: string | undefined;
 }
 
@@ -51,7 +52,8 @@ async function listChain(archive: PointArchive, chain: PointChain): Promise<List
     }
     points.push({ manifest, bytes });
   }
-  return { chain, points, damage: damage?.message };
+  if (!(damage instanceof ArchivedPointError)) return { chain, points, damage: damage?.message };
+  return { chain, points, damage: note?.from === undefined ? undefined : `An earlier check has found: ${note.reason}` };
 }
 
 async function readDamageNote({ objects, store }: PointArchive, number: number): Promise<ChainDamageNote | undefined> {

@@ -5,6 +5,7 @@ import { OptionsError } from '../../../core/config/config.ts';
 import { sha256Digest128 } from '../../../core/runtime/digest.ts';
 import type { BucketContent } from '../../../storage/objects/content-objects.ts';
 import {
+  ArchivedObjectError,
   type ObjectRequestOptions,
   type ObjectStore,
   ObjectStoreError,
@@ -77,6 +78,9 @@ export class DamagedPointError extends ObjectStoreError {
   }
 }
 
+/** Readers get past an archived object as they get past a damaged one. But nobody notes it as damage, because it may come back. */
+export class ArchivedPointError extends DamagedPointError {}
+
 /** Resolves with the damage in place of a result. Other failures stay failures. */
 export function resultOrPointDamage<Result>(work: Promise<Result>): Promise<Result | DamagedPointError> {
   return work.catch((error: unknown) => {
@@ -98,13 +102,14 @@ export function encodePointRecord(number: number, value: object): Buffer {
   return Buffer.concat([packed, Buffer.from(sha256Digest128(packed))]);
 }
 
-/** @throws DamagedPointError for a missing object, and for one that the store itself calls damaged */
+/** @throws DamagedPointError for a missing object, and for one that the store itself calls damaged or archived */
 export async function getPointObject(
   store: ObjectStore,
   { name, number }: { readonly name: string; readonly number: number },
   options: Parameters<ObjectStore['get']>[1],
 ): Promise<Uint8Array> {
   const bytes = await store.get(name, options).catch((error: unknown) => {
+    if (error instanceof ArchivedObjectError) throw new ArchivedPointError(number, error.message);
     const isDamage = error instanceof ObjectStoreError && error.kind === 'damaged';
     throw isDamage ? new DamagedPointError(number, error.message) : error;
   });

@@ -4,11 +4,12 @@ import type { ListedObject, ObjectRequestOptions, ObjectStore } from '../../../s
 
 const prefix = 'points/';
 const pattern =
-  /^points\/(\d{10})\.(?:(manifest|summary|damage)|(claim)-[0-9a-f]{16}|data-([0-9a-f]{16})-\d{6}|expired-(\d{10}))$/;
+  /^points\/(\d{10})\.(?:(manifest|summary|damage)|(claim)-[0-9a-f]{16}|data-([0-9a-f]{16})-\d{6}|expired-(\d{10})|began-(\d{1,15}))$/;
 
 export type PointObject = ListedObject & { readonly number: number } & (
     | { readonly kind: 'manifest' | 'summary' | 'damage' | 'claim' }
     | { readonly kind: 'data'; readonly id: string }
+    | { readonly kind: 'began'; readonly atMs: number }
     | { readonly kind: 'expired'; readonly last: number }
   );
 
@@ -20,6 +21,7 @@ export const pointObjectNames = {
     `${prefix}${padded(number)}.data-${id}-${String(index).padStart(6, '0')}`,
   claim: ({ id, number }: { readonly id: string; readonly number: number }) => `${prefix}${padded(number)}.claim-${id}`,
   summary: (last: number) => `${prefix}${padded(last)}.summary`,
+  began: ({ at, number }: { readonly at: number; readonly number: number }) => `${prefix}${padded(number)}.began-${at}`,
   damage: (chain: number) => `${prefix}${padded(chain)}.damage`,
   expired: (first: number, last: number) => `${prefix}${padded(first)}.expired-${padded(last)}`,
 } as const;
@@ -32,11 +34,12 @@ export async function listPointObjects(
 ): Promise<PointObject[]> {
   const objects: PointObject[] = [];
   for await (const listed of store.list(prefix, { ...options, after: `${prefix}${padded(first)}` })) {
-    const [, digits, kind, claim, id, last] = pattern.exec(listed.name) ?? [];
+    const [, digits, kind, claim, id, last, atMs] = pattern.exec(listed.name) ?? [];
     if (digits === undefined) continue;
     const object = { ...listed, number: Number(digits) };
     if (id !== undefined) objects.push({ ...object, kind: 'data', id });
     else if (last !== undefined) objects.push({ ...object, kind: 'expired', last: Number(last) });
+    else if (atMs !== undefined) objects.push({ ...object, kind: 'began', atMs: Number(atMs) });
     else if (claim !== undefined) objects.push({ ...object, kind: 'claim' });
     else objects.push({ ...object, kind: kind as 'manifest' | 'summary' | 'damage' });
   }

@@ -6,6 +6,7 @@
 import { forEachConcurrently } from '../../../core/runtime/bounded-concurrency.ts';
 import type { ObjectRequestOptions, ObjectStore } from '../../../storage/objects/object-store.ts';
 import {
+  ArchivedPointError,
   DamagedPointError,
   type PointManifest,
   type PointTable,
@@ -19,8 +20,12 @@ import { pointReadsAtOnce, readPointTable } from './point-data.ts';
 export interface PointChain {
   readonly first: number;
   readonly last: number;
-  /** Without a readable full point, this is just after the chain before. */
+  /** Unless `isDated`, this is just after the chain before. */
   readonly firstAtMs: number;
+  /** The full point is readable, or the name of an object has its time. */
+  readonly isDated: boolean;
+  /** The last manifest is archived. Unless `isDated`, these may be several chains. */
+  readonly isArchived: boolean;
   /** The time of the last readable manifest. */
   readonly lastAtMs: number;
   readonly cluster: string | undefined;
@@ -68,9 +73,12 @@ export class PointArchive {
     const numbers = Array.from({ length: last - first + 1 }, (_, index) => first + index);
     const summaries = numbers.filter((number) => this.objects.has(pointObjectNames.summary(number)));
     await forEachConcurrently(summaries, pointReadsAtOnce, (number) => this.readSummary(number));
+    let failed = Number.POSITIVE_INFINITY;
     await forEachConcurrently(numbers, pointReadsAtOnce, async (number) => {
+      if (number > failed) return;
       const pageEnd = number + pointsPerSummary - 1 - ((number - first) % pointsPerSummary);
       read[number - first] = (await this.#fromSummary(number, pageEnd)) ?? (await this.readManifest(number));
+      if (read[number - first] instanceof DamagedPointError) failed = Math.min(failed, number);
     });
     const manifests: PointManifest[] = [];
     for (const manifest of read) {
@@ -118,38 +126,53 @@ export class PointArchive {
     return summary instanceof DamagedPointError ? undefined : summary[number - last + pointsPerSummary - 1];
   }
 
-  async #readManifestOrCopy(number: number): Promise<PointManifest | undefined> {
+  async #readManifestOrCopy(number: number): Promise<PointManifest | ArchivedPointError | undefined> {
     const manifest = await this.readManifest(number);
     if (!(manifest instanceof DamagedPointError)) return manifest;
     for (let last = number; last < number + pointsPerSummary; last += 1) {
       const copy = await this.#fromSummary(number, last);
       if (copy !== undefined) return copy;
     }
-    return undefined;
+    return manifest instanceof ArchivedPointError ? manifest : undefined;
   }
 
-  /** Walks back from the newest point. Unreadable manifests count as the end of the chain before them. */
+  /** Walks back from the newest point. Damaged manifests count as the end of the chain before them. */
   async #findChains(): Promise<void> {
     const numbers = [...this.objects.values()]
       .filter(({ kind }) => kind === 'manifest' || kind === 'summary')
       .map(({ number }) => number);
-    const found: { first: number; last: number; start: PointManifest | undefined; end: PointManifest | undefined }[] =
-      [];
+    const beginnings = [...this.objects.values()].filter((object) => object.kind === 'began');
+    const found: { first: number; last: number; end: PointManifest | ArchivedPointError | undefined }[] = [];
     while (numbers.length > 0) {
       const last = numbers.at(-1)!;
-      let [first, end] = [last, undefined as PointManifest | undefined];
+      let [first, end] = [last, undefined as (typeof found)[number]['end']];
       while (end === undefined && numbers.length > 0) {
         first = numbers.pop()!;
         end = await this.#readManifestOrCopy(first);
       }
-      first = end?.chain ?? first;
+      // Only names can be read in an archive, and asking for each of its manifests could take hours.
+      if (end instanceof ArchivedPointError)
+        first = Math.max(numbers[0] ?? first, beginnings.findLast(({ number }) => number <= first)?.number ?? 0);
+      else first = end?.chain ?? first;
       while (numbers.length > 0 && numbers.at(-1)! >= first) numbers.pop();
-      found.push({ first, last, end, start: end?.number === first ? end : await this.#readManifestOrCopy(first) });
+      found.push({ first, last, end });
     }
-    for (const { end, first, last, start } of found.reverse()) {
-      const firstAtMs = start?.at ?? (this.chains.at(-1)?.lastAtMs ?? 0) + 1;
-      const { at: lastAtMs = firstAtMs, cluster, founding } = end ?? {};
-      this.chains.push({ first, last, firstAtMs, lastAtMs, cluster, founding });
+    for (const { end, first, last } of found.reverse()) {
+      const start = end?.number === first ? end : await this.#readManifestOrCopy(first);
+      const atMs = start && 'at' in start ? start.at : beginnings.findLast(({ number }) => number === first)?.atMs;
+      const firstAtMs = atMs ?? (this.chains.at(-1)?.lastAtMs ?? 0) + 1;
+      const isArchived = end instanceof ArchivedPointError;
+      const { at: lastAtMs = firstAtMs, cluster, founding } = (isArchived ? undefined : end) ?? {};
+      this.chains.push({
+        first,
+        last,
+        firstAtMs,
+        lastAtMs,
+        cluster,
+        founding,
+        isArchived,
+        isDated: atMs !== undefined,
+      });
     }
   }
 }

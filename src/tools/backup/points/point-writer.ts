@@ -20,6 +20,7 @@ import type { PointCapturer } from '../capture/point-capturer.ts';
 import { bucketReferencesOfLine } from './bucket-references.ts';
 import { ChainMonitor } from './chain-monitor.ts';
 import {
+  ArchivedPointError,
   DamagedPointError,
   encodePointRecord,
   type PointContentRow,
@@ -90,10 +91,12 @@ export class PointWriter {
   #hasForeignPositions = false;
   /** Undefined: any founding of the cluster may write the next point. */
   #founding: string | undefined;
-  #newest = { number: 0, atMs: Number.NEGATIVE_INFINITY };
+  #newest = { number: 0, atMs: Number.NEGATIVE_INFINITY, isArchived: false };
   /** The store has not answered a manifest with `created`, and may have it nevertheless. */
   #isInDoubt = false;
   #needsClaims = false;
+  /** A full point whose time no name has yet. Readers need that name once the manifests are archived. */
+  #undated: PointManifest | undefined;
 
   private constructor(options: PointWriterOptions) {
     this.#options = options;
@@ -114,9 +117,9 @@ export class PointWriter {
     return writer;
   }
 
-  /** Minus infinity in a target without points. */
+  /** The target has no later point than this. Minus infinity in a target without points. */
   get newestAtMs(): number {
-    return this.#newest.atMs;
+    return this.#newest.isArchived ? Number.POSITIVE_INFINITY : this.#newest.atMs;
   }
 
   /** It may be called again after a failure. @throws AnotherPointWriterError, ObjectStoreError, NodeAdminRequestError, OptionsError */
@@ -126,7 +129,9 @@ export class PointWriter {
       if (this.#isInDoubt || this.#chain === undefined) await this.#resolveDoubt();
       const result = await this.#chain?.monitor.check();
       if (result?.kind === 'continued') await this.#resolveDoubt();
-      if (result?.kind === 'damaged') this.#endChain(`The last chain is damaged: ${result.reason}`);
+      else if (result !== undefined && result.kind !== 'intact')
+        this.#endChain(`The last chain is ${result.kind}: ${result.reason}`);
+      await this.#dateChain();
       await this.#writeSummaries();
       const written = await this.#attempt();
       if (written !== undefined) return written;
@@ -147,11 +152,15 @@ export class PointWriter {
       for await (const [, rows] of archive.readTables(manifests, ({ index }) => index)) applyRows(positions, rows);
     };
     const failure = (await resultOrPointDamage(readPositions())) ?? damage;
-    this.#newest = { number: chain.last, atMs: chain.lastAtMs };
+    this.#newest = { number: chain.last, atMs: chain.lastAtMs, isArchived: chain.isArchived };
+    this.#undated = manifests.slice(0, 1).find((full) => !archive.objects.has(pointObjectNames.began(full)));
     this.#positions = positions;
     this.#founding = chain.founding;
     this.#chain = undefined;
-    if (failure instanceof DamagedPointError) return this.#endChain(`The last chain is damaged: ${failure.message}`);
+    if (failure instanceof DamagedPointError) {
+      const state = failure instanceof ArchivedPointError ? 'archived' : 'damaged';
+      return this.#endChain(`The last chain is ${state}: ${failure.message}`);
+    }
     for (const manifest of manifests) {
       const { number } = manifest;
       const { summarized } = this.#append(manifest, archive.objects.get(pointObjectNames.manifest(number))?.bytes ?? 0);
@@ -189,9 +198,15 @@ export class PointWriter {
       this.#chain = { manifests: [], monitor: new ChainMonitor(this.#options, number), summarized: new Set() };
     this.#chain!.manifests.push(manifest);
     this.#chain!.monitor.add(manifest, manifestBytes);
-    this.#newest = { number, atMs: at };
+    this.#newest = { number, atMs: at, isArchived: false };
     this.#founding = manifest.founding;
     return this.#chain!;
+  }
+
+  async #dateChain(): Promise<void> {
+    if (this.#undated === undefined) return;
+    await this.#options.store.put(pointObjectNames.began(this.#undated), new Uint8Array(), this.#request);
+    this.#undated = undefined;
   }
 
   async #writeSummaries(): Promise<void> {
@@ -242,7 +257,7 @@ export class PointWriter {
       return undefined;
     }
     this.#isInDoubt = false;
-    if (manifest.chain === manifest.number) this.#positions = new Map();
+    if (manifest.chain === manifest.number) [this.#positions, this.#undated] = [new Map(), manifest];
     applyRows(this.#positions, rows);
     this.#append(manifest, encoded.length);
     return { manifest, captured, bytes: data.objects.reduce((sum, [bytes]) => sum + bytes, encoded.length) };

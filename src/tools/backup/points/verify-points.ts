@@ -11,6 +11,7 @@ import { type AttachmentBucketOpener, AttachmentBucketReader } from './bucket-re
 import { noteChainDamage } from './chain-monitor.ts';
 import { openArchiveWithPoints } from './find-point.ts';
 import {
+  ArchivedPointError,
   DamagedPointError,
   formatPointTime,
   type PointContentRow,
@@ -23,10 +24,12 @@ import { createPointFrameReader, pointReadsAtOnce, readPointTable, verifyPointOb
 
 export interface ChainVerification {
   readonly chain: PointChain;
-  /** The points before the first damage. */
+  /** The points before the first damaged or archived object. */
   readonly whole: readonly PointManifest[];
   /** In the order of the points. A damaged manifest that has a copy in a summary is here too, and harms no point. */
   readonly damage: readonly DamagedPointError[];
+  /** Some objects could not be checked, because they are archived. */
+  readonly isArchived: boolean;
   /** A sentence for each unreadable line and each wrong attachment. A new chain would not help, because the node had the damage. */
   readonly unreadable: readonly string[];
 }
@@ -175,18 +178,20 @@ async function verifyChain(
   if (broken !== undefined && !damage.some(({ message }) => message === broken.message)) damage.push(broken);
   const { damage: damagedData, unreadable } = await verifyData(archive, [...readable.values()], checks, show);
   const firstLost = damagedData.reduce((first, { number }) => Math.min(first, number), Number.POSITIVE_INFINITY);
+  const failures = [...damage, ...damagedData].sort((one, other) => one.number - other.number);
   return {
     chain,
     unreadable,
     whole: manifests.filter(({ number }) => number < firstLost),
-    damage: [...damage, ...damagedData].sort((one, other) => one.number - other.number),
+    damage: failures.filter((failure) => !(failure instanceof ArchivedPointError)),
+    isArchived: failures.some((failure) => failure instanceof ArchivedPointError),
   };
 }
 
 async function noteDamage(store: ObjectStore, chains: readonly ChainVerification[]): Promise<string | undefined> {
   try {
-    for (const { chain, damage, whole } of chains.filter(({ damage }) => damage.length > 0)) {
-      const next = chain.first + whole.length;
+    for (const { chain, damage, isArchived, whole } of chains.filter(({ damage }) => damage.length > 0)) {
+      const next = isArchived ? damage[0]!.number : chain.first + whole.length;
       const from = next > chain.last ? undefined : next;
       const { message } = damage.find(({ number }) => number === from) ?? damage[0]!;
       // An unreadable manifest after the last readable one may begin the chain that a command extends.

@@ -20,6 +20,7 @@ export function formatPointList(chains: readonly ListedChain[], nowMs: number): 
   const usualMs = medianInterval(all);
   const rows: ListRow[] = [];
   let previous: PointManifest | undefined;
+  let [archived, lost] = [0, 0];
   const gapBefore = (atMs: number): ListRow | undefined => {
     if (previous === undefined || atMs - previous.at <= gapIntervals * (previous.every_ms ?? usualMs)) return undefined;
     return ['', '', '', '', `gap of ${formatTimeSpan(atMs - previous.at)}`];
@@ -38,18 +39,23 @@ export function formatPointList(chains: readonly ListedChain[], nowMs: number): 
       rows.push([from, to, formatCount(run.count), formatByteSize(run.bytes), remarkOf(manifest)]);
       previous = manifest;
     }
-    if (damage === undefined) continue;
-    rows.push(['', '', formatCount(chain.last - chain.first + 1 - points.length), '', `damaged. ${damage}`]);
+    const rest = chain.last - chain.first + 1 - points.length;
+    if (rest === 0) continue;
+    const from = damage === undefined && points.length === 0 && chain.isDated ? formatPointTime(chain.firstAtMs) : '';
+    rows.push([from, '', formatCount(rest), '', damage === undefined ? 'archived' : `damaged. ${damage}`]);
+    if (damage === undefined) archived += rest;
+    else lost += rest;
     previous = undefined;
   }
   const lastGap = gapBefore(nowMs);
   if (lastGap !== undefined) rows.push(['', '', '', '', `${lastGap[4]} until now`]);
   const bytes = chains.flatMap(({ points }) => points).reduce((sum, point) => sum + point.bytes, 0);
   const incomplete = all.filter((manifest) => !isCompletePoint(manifest)).length;
-  const lost = chains.reduce((sum, { chain }) => sum + chain.last - chain.first + 1, 0) - all.length;
   const sentences = [
     `${formatCountWithNoun(all.length, 'point')} in ${formatCountWithNoun(chains.length, 'chain')}, ${formatByteSize(bytes)}.`,
     rows.length > rowsMax && `${formatCount(rows.length - rowsMax)} earlier rows are left out.`,
+    archived > 0 &&
+      `Archived: ${formatCountWithNoun(archived, 'more point')}. The store has to restore their objects before Tercet can.`,
     lost > 0 && `The backup is damaged, and has lost ${formatCountWithNoun(lost, 'more point')}. Run --verify.`,
     incomplete > 0 && `Incomplete: ${formatCount(incomplete)}. A restore of such a point names the data that it lacks.`,
     `A gap is more than ${gapIntervals} times the interval between points. Only --verify reads the data.`,
@@ -81,10 +87,12 @@ export function formatPointsVerification({ chains, lostAttachments, noteFailure 
   const lines = listProblems(problems);
   const whole = chains.flatMap((chain) => chain.whole);
   let points = 0;
-  for (const { chain, whole: before } of chains) {
+  for (const { chain, isArchived, whole: before } of chains) {
     const count = chain.last - chain.first + 1;
     points += count;
-    if (before.length === count) continue;
+    if (isArchived)
+      lines.push(`The chain that begins with point ${chain.first} has archived objects, which were not checked.`);
+    if (isArchived || before.length === count) continue;
     const where = before.length === 0 ? 'Its full point is damaged' : `It is whole up to ${timeOf(before.at(-1)!)}`;
     const lost = formatCountWithNoun(count - before.length, 'point');
     lines.push(`The chain that begins with point ${chain.first} has lost ${lost}. ${where}.`);
@@ -112,6 +120,7 @@ export function formatPointsVerification({ chains, lostAttachments, noteFailure 
         ? 'The next point begins a new chain.'
         : `Run the backup with --full now, because this command cannot tell it of the damage. ${noteFailure}`,
     );
+  else if (chains.at(-1)?.isArchived) lines.push('That is the newest chain, so run the backup with --full now.');
   return `${lines.join('\n')}\n`;
 }
 
