@@ -12,6 +12,7 @@ import { parseS3Address } from './s3-address.ts';
 import { S3Client } from './s3-client.ts';
 import { openS3Credentials } from './s3-credentials.ts';
 import { createS3ObjectStore } from './s3-object-store.ts';
+import { findS3Proxy } from './s3-proxy.ts';
 
 /** As the operator gave them. {@link openObjectStore} checks them. */
 export interface S3Settings {
@@ -43,6 +44,8 @@ export interface ObjectStoreContext {
   readonly retryMs?: number | undefined;
   /** An attempt fails when no byte has moved for this time, by default ten seconds. */
   readonly silenceMs?: number | undefined;
+  /** Has the variables of a proxy. By default that of the process. */
+  readonly environment?: NodeJS.ProcessEnv | undefined;
 }
 
 /**
@@ -60,7 +63,8 @@ export function openObjectStore(location: string, s3: S3Settings = {}, context: 
   const address = parseS3Address(location, s3);
   const credentials = openS3Credentials(s3);
   const tlsOptions = context.tlsOptions ?? readTlsConnectOptions(s3.tlsCaFile);
-  const client = new S3Client({ address, credentials, tlsOptions, clock, random, retryMs, silenceMs });
+  const proxy = findS3Proxy(new URL(address.bucketUrl), context.environment ?? process.env);
+  const client = new S3Client({ address, credentials, proxy, tlsOptions, clock, random, retryMs, silenceMs });
   return createS3ObjectStore(address, client);
 }
 

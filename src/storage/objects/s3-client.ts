@@ -13,11 +13,13 @@ import { type S3Address, s3RequestUrl } from './s3-address.ts';
 import type { S3Credentials, S3CredentialsSource } from './s3-credentials.ts';
 import { exchangeWithS3, type S3Answer, type S3ExchangeOutcome } from './s3-exchange.ts';
 import { explainS3Failure, type S3Action } from './s3-failures.ts';
+import { type S3Proxy, tunnelThroughProxy } from './s3-proxy.ts';
 import { s3ErrorField } from './s3-xml.ts';
 
 interface S3ClientOptions {
   readonly address: S3Address;
   readonly credentials: S3CredentialsSource;
+  readonly proxy: S3Proxy | undefined;
   readonly tlsOptions: TlsConnectOptionsSource;
   readonly clock: Clock;
   readonly random: RandomSource;
@@ -48,9 +50,11 @@ export class S3Client {
   #isKnown = false;
 
   constructor(options: S3ClientOptions) {
-    const Agent = options.address.bucketUrl.startsWith('https:') ? HttpsAgent : HttpAgent;
+    const [store, proxy] = [new URL(options.address.bucketUrl), options.proxy?.url];
+    const Agent = store.protocol === 'https:' ? HttpsAgent : HttpAgent;
     this.#options = options;
     this.#agent = new Agent({ keepAlive: true, scheduling: 'lifo', lookup: sharedDnsLookup });
+    if (proxy !== undefined) tunnelThroughProxy(this.#agent, { ...options, proxy, store });
   }
 
   /**
@@ -58,7 +62,7 @@ export class S3Client {
    * @throws ObjectStoreError, or the reason of the signal
    */
   async request<Result>(request: S3Request, read: (answer: S3Answer) => Result | undefined): Promise<Result> {
-    const { address, clock, random, retryMs } = this.#options;
+    const { address, clock, proxy, random, retryMs } = this.#options;
     const { action, name, signal = new AbortController().signal } = request;
     const begunMs = clock.monotonic();
     for (let failures = 0; ; ) {
@@ -73,7 +77,7 @@ export class S3Client {
       if (result !== undefined) return result;
 
       const [isKnown, nowMs] = [this.#isKnown, clock.now()];
-      const error = explainS3Failure(outcome, { action, name, address, credentials, isKnown, nowMs });
+      const error = explainS3Failure(outcome, { action, name, address, credentials, proxy, isKnown, nowMs });
       const backoffMs = Math.min(pauseMsMax, firstPauseMs * 2 ** failures++) * (0.5 + random.next() / 2);
       const pauseMs = Math.max(backoffMs, answer === undefined ? 0 : parseRetryAfterMs(answer.headers, nowMs));
       const budgetMs = isKnown ? retryMs : Math.min(retryMs, unknownEndpointRetryMs);

@@ -8,6 +8,7 @@ import { ArchivedObjectError, ObjectStoreError, objectBytesMax } from './object-
 import type { S3Address } from './s3-address.ts';
 import type { S3Credentials } from './s3-credentials.ts';
 import type { S3Answer, S3ExchangeOutcome } from './s3-exchange.ts';
+import { ProxyTunnelError, type S3Proxy } from './s3-proxy.ts';
 import { s3ErrorField } from './s3-xml.ts';
 
 export type S3Action = 'create' | 'read' | 'list' | 'delete';
@@ -17,6 +18,7 @@ interface FailedRequest {
   readonly name: string | undefined;
   readonly address: S3Address;
   readonly credentials: S3Credentials;
+  readonly proxy: S3Proxy | undefined;
   /** The endpoint has answered as S3 before. */
   readonly isKnown: boolean;
   readonly nowMs: number;
@@ -57,15 +59,28 @@ function explain(outcome: S3ExchangeOutcome, request: FailedRequest): Explanatio
   const store = describeEndpoint(request.address);
   switch (outcome.kind) {
     case 'silent':
-      return ['unavailable', `${store} was silent for ${outcome.silenceMs / 1_000} s`];
+      return ['unavailable', `${store} was silent for ${outcome.silenceMs / 1_000} s${describeRoute(request)}`];
     case 'too_large':
       if (request.action !== 'read') return explainForeignAnswer('too many bytes', request);
       return ['damaged', `it has more than ${objectBytesMax} bytes, so Tercet has not written it`];
-    case 'broken':
-      return explainBrokenConnection(outcome.error, request);
+    case 'broken': {
+      const { error } = outcome;
+      if (error instanceof ProxyTunnelError) {
+        const isPassing = error.status === undefined || passingStatuses.has(error.status);
+        return [isPassing ? 'unavailable' : 'refused', `the proxy of ${request.proxy!.variable} ${error.message}`];
+      }
+      const [kind, cause] = explainBrokenConnection(error, request);
+      return [kind, cause + describeRoute(request)];
+    }
     case 'answered':
       return explainAnswer(outcome, request);
   }
+}
+
+function describeRoute({ proxy }: FailedRequest): string {
+  if (proxy === undefined) return '';
+  if (proxy.url === undefined) return `. ${proxy.variable} is used only with NODE_USE_ENV_PROXY=1`;
+  return `. The connection goes through the proxy of ${proxy.variable}`;
 }
 
 function explainBrokenConnection(error: NodeJS.ErrnoException, { address }: FailedRequest): Explanation {
