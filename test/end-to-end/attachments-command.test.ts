@@ -3,7 +3,8 @@
 import { randomBytes } from 'node:crypto';
 import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { startS3Mock } from '../support/s3-mock.ts';
 import { openHarness, type TestNode } from './harness.ts';
 
 const harness = openHarness();
@@ -68,4 +69,21 @@ test('a take-over of another location names the files that were not copied there
   expect(await tercet(node, 'attachments', 'take-over')).toMatch(/^1 .*document "cat".*Keep \S+former\./s);
   await cp(join(former, 'contents'), join(next, 'contents'), { recursive: true });
   expect(await tercet(node, 'attachments', 'check')).toMatch(/^0 .*Found 1 file/s);
+});
+
+test('a sweep says when versioning keeps what it has deleted', async () => {
+  const s3 = await startS3Mock();
+  onTestFinished(() => s3.close());
+  const flags = ['--attachments', `s3://${s3.bucket}`, ...s3.flags];
+  const node = await harness.startNode({ flags, environment: s3.environment });
+  const sweep = () => tercet(node, 'attachments', 'sweep', '--keep', '1d');
+  const sweepUnnamedFile = (name: string) => {
+    s3.objects.set(`contents/${name}/000000`, photo).set(`unnamed/${name}.1`, new Uint8Array());
+    return sweep();
+  };
+  await expect.poll(sweep, { timeout: 20_000 }).toMatch(/^0 /);
+  expect(await sweepUnnamedFile('a'.repeat(32))).toMatch(/^0 .*Deleted 1 file(?!.*versioning)/s);
+  s3.fault = ({ action }) =>
+    action === 'delete' ? { status: 204, headers: { 'x-amz-delete-marker': 'true' } } : undefined;
+  expect(await sweepUnnamedFile('b'.repeat(32))).toMatch(/^0 .*Deleted 1 file.*has versioning/s);
 });

@@ -4,7 +4,7 @@ import { OptionsError } from '../../core/config/config.ts';
 import { formatDiskSize } from '../../core/errors/format-size.ts';
 import { systemClock } from '../../core/runtime/system-clock.ts';
 import { sweepKeepMsMin } from '../../storage/objects/bucket-sweep.ts';
-import { ObjectStoreError } from '../../storage/objects/object-store.ts';
+import { explainKeptVersions, ObjectStoreError } from '../../storage/objects/object-store.ts';
 import { openObjectStore } from '../../storage/objects/open-object-store.ts';
 import { AttachmentCommandBlocker, BucketAdminClient } from '../admin/attachments/bucket-admin-client.ts';
 import { checkBucketContents } from '../admin/attachments/check-contents.ts';
@@ -150,14 +150,16 @@ async function sweep({ node, progress, values }: CliCommandContext): Promise<num
     throw new AttachmentCommandBlocker(`Nothing was deleted. ${error.message}`, { isTransient });
   });
   if (!values.has('dry-run')) for (const target of forgotten) await forgetBackupTarget(node, target);
+  const done = values.has('dry-run') ? undefined : await plan.carryOut();
   const lines = [
-    values.has('dry-run')
+    done === undefined
       ? `A sweep would delete ${files(plan.due)} from ${plan.location}. Nothing was changed.`
-      : `Deleted ${files(await plan.carryOut())} from ${plan.location}.`,
+      : `Deleted ${files(done.deleted)} from ${plan.location}.`,
     `Named by members or backups: ${files(plan.named)}.`,
   ];
   if (plan.waiting.contents > 0)
     lines.push(`Unnamed: ${files(plan.waiting)}, due from ${new Date(plan.nextDueAtMs).toISOString()} on.`);
+  if (done?.isKept) lines.push(explainKeptVersions(plan.location));
   progress.clear();
   return print(lines.join('\n'));
 }

@@ -24,7 +24,7 @@ export async function handleBucketMaintenance(exchange: HttpExchange): Promise<v
           'done',
         );
       });
-      return { deleted };
+      return { deleted, keeps_versions: bucket.store().hasKeptDeletedObjects?.() };
     },
     'POST uploads': async () => {
       if (typeof body.enabled !== 'boolean') throw failure('bad_request', '`enabled` must be true or false.');

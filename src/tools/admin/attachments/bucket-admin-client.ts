@@ -64,9 +64,11 @@ export class BucketAdminClient {
     }
   }
 
-  /** Without steps, it only confirms that the cluster owns the bucket. @returns the names of the deleted contents */
-  async sweep(steps: readonly SweepStep[]): Promise<readonly string[]> {
-    return (await this.#call<{ deleted: string[] }>('/sweep', { steps })).deleted;
+  /** Without steps, it only confirms that the cluster owns the bucket. `deleted` has the names of contents. */
+  sweep(
+    steps: readonly SweepStep[],
+  ): Promise<{ readonly deleted: readonly string[]; readonly keeps_versions?: boolean }> {
+    return this.#call('/sweep', { steps });
   }
 
   async ask<Task extends MemberTask>(member: string, task: Task): Promise<MemberTaskResults[Task['kind']]> {

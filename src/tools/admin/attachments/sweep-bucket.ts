@@ -33,8 +33,8 @@ export interface BucketSweepPlan {
   readonly due: SweepSum;
   /** The first time at which a sweep can delete one of the waiting contents. */
   readonly nextDueAtMs: number;
-  /** @returns what was deleted */
-  carryOut(): Promise<SweepSum>;
+  /** `isKept`: the bucket's versioning keeps the deleted contents. */
+  carryOut(): Promise<{ readonly deleted: SweepSum; readonly isKept: boolean }>;
 }
 
 export interface SweepSum {
@@ -73,12 +73,14 @@ export async function planBucketSweep(
   steps.sort((one, other) => Number(other.kind === 'revive') - Number(one.kind === 'revive'));
   const carryOut = async () => {
     const deleted = newSum();
+    let isKept = false;
     for (let at = 0; at < steps.length; at += stepsPerRequest) {
-      for (const name of await client.sweep(steps.slice(at, at + stepsPerRequest)))
-        addTo(deleted, candidates.get(name)!);
+      const answer = await client.sweep(steps.slice(at, at + stepsPerRequest));
+      for (const name of answer.deleted) addTo(deleted, candidates.get(name)!);
+      isKept ||= answer.deleted.length > 0 && answer.keeps_versions === true;
       progress.show(`Sweeping: ${Math.floor((100 * at) / steps.length)} %`);
     }
-    return deleted;
+    return { deleted, isKept };
   };
   return { location: state.location, named, waiting, due, nextDueAtMs: sinceMs + keepMs, carryOut };
 }
