@@ -4,6 +4,7 @@ import { generateKeyPairSync, randomUUID, sign } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type NodeOptions, OptionsError, type ProviderOptions } from './core/config/config.ts';
 import type { PerUserDatabaseOptions } from './core/config/per-user-settings.ts';
+import type { ClusterStatusResponse } from './core/overview/status-responses.ts';
 import { findFreePorts } from './core/runtime/free-ports.ts';
 import { openNode, type TercetNode } from './node.ts';
 import { cloneKeyPairForSafeExport } from './server/access/key-pair.ts';
@@ -51,6 +52,7 @@ const pollMs = 10;
 
 /**
  * Opens nodes that keep their data in memory and listen on free ports of 127.0.0.1. Resolves when all of them are ready.
+ * Without `region`, each node acknowledges writes to multi-leader databases alone, and may lose them when it is closed.
  * @example
  * const cluster = await openTestCluster();
  * await fetch(`${cluster.urls[1]}/orders`, { method: 'PUT' });
@@ -109,7 +111,7 @@ export function testProvider(
   };
 }
 
-async function untilReady(nodes: readonly TercetNode[], { admins = {} }: TestClusterOptions): Promise<void> {
+async function untilReady(nodes: readonly TercetNode[], { admins = {}, region }: TestClusterOptions): Promise<void> {
   const [admin] = Object.entries(admins);
   const headers = {
     'content-type': 'application/json',
@@ -134,5 +136,13 @@ async function untilReady(nodes: readonly TercetNode[], { admins = {} }: TestClu
   for (const node of nodes) await untilOk(node, '/_cluster', {}, ({ membership }) => Boolean(membership));
   // The nodes would wait a second for a leader before they elect one.
   await untilOk(nodes[0]!, '/_cluster/promote', { method: 'POST', body: '{"node":"n1"}' }, ({ ok }) => ok === true);
+  // Until the others vote in a region, its founder acknowledges writes alone.
+  if (region !== undefined && nodes.length > 1)
+    for (const node of nodes) await untilOk(node, '/_cluster', {}, (status) => regionVoters(status) === nodes.length);
   for (const node of nodes) for (const path of ['/readyz', '/_users']) await untilOk(node, path);
+}
+
+function regionVoters(status: JsonResponse): number {
+  const region = status.region as ClusterStatusResponse['region'];
+  return region?.nodes.filter(({ kind }) => kind === 'voter').length ?? 0;
 }
