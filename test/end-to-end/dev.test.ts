@@ -251,6 +251,16 @@ describe('the things to try, pasted as they are printed', () => {
   }, 120_000);
 });
 
+test('with --region, the nodes form one region, which goes on without one of them', async ({ onTestFinished }) => {
+  const cwd = await harness.temporaryDirectory();
+  const dev = await startDev(cwd, ['--port', String(await consecutivePorts(3)), '--region', 'main']);
+  onTestFinished(async () => void (await stop(dev)));
+  const voters = dev.rows.map(() => ({ kind: 'voter' }));
+  await expect.poll(() => clusterOf(dev.rows[0]!)).toMatchObject({ region: { name: 'main', nodes: voters } });
+  const { output } = await startByHand(linesOf(dev.stdout(), 'Kill n2'), cwd);
+  expect(output).toContain('"text":"while n2 was away"');
+}, 120_000);
+
 describe('one node, which shows as well as three what dev does with its directory and its ports', () => {
   let cwd: string;
   let dev: Awaited<ReturnType<typeof startDev>>;
@@ -351,6 +361,7 @@ test('a directory that dev did not make is left alone', async () => {
 
 test.each([
   [['--port', '0', '--nodes', '0'], '--nodes must be a whole number from 1 to 9'],
+  [['--port', '0', '--nodes', '2', '--region', 'main'], 'A region of two nodes takes no writes'],
   [['--port', 'x'], '--port must be a whole number'],
   [['--port', '0', '--frsh'], 'did you mean --fresh?'],
 ])('dev %j is refused', async (flags, message) => {

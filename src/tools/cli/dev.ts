@@ -11,6 +11,7 @@ import { onShutdownSignal } from './input/process-signals.ts';
 const devFlags = {
   fresh: { help: 'Start over: delete the data of earlier starts.' },
   nodes: { value: 'COUNT', help: 'How many nodes, 1 to 9 (default 3).' },
+  region: { value: 'NAME', help: 'One region for all nodes, so that no write waits for one disk only.' },
   data: { value: 'DIR', help: 'Where the nodes keep their data (default .tercet).' },
   port: { value: 'PORT', help: 'First port; taken ones are skipped (default 5984). 0 takes any.' },
   share: { value: 'ADDRESS', help: 'Let invited phones open the apps at this address of this machine.' },
@@ -34,6 +35,7 @@ export async function runDevCommand(argv: readonly string[]): Promise<number> {
   const options: DevClusterOptions = {
     isFresh: read.values.has('fresh'),
     count: wholeNumber('nodes', read.values.get('nodes')?.[0] ?? '3', { min: 1, max: 9 }),
+    region: read.values.get('region')?.[0],
     directory: read.values.get('data')?.[0] ?? '.tercet',
     port: wholeNumber('port', read.values.get('port')?.[0] ?? '5984', { min: 0, max: 65_535 }),
     share: read.values.get('share')?.[0],

@@ -29,7 +29,7 @@ import { stopOrphanedDevNodes } from './orphaned-nodes.ts';
 import { readSampleCalendar } from './sample-data.ts';
 import { loadSampleDatabases } from './sample-databases.ts';
 
-/** One for each node: all of them take writes to multi-leader databases by themselves. */
+/** By default one for each node: all of them take writes to multi-leader databases by themselves, so conflicts can be tried. */
 const regions = ['seoul', 'oregon', 'paris', 'mumbai', 'lagos', 'sydney', 'dublin', 'toronto', 'lima'] as const;
 /** The example apps have a port above those of nine nodes. */
 const appsPortDistance = 9;
@@ -37,6 +37,8 @@ const appsPortDistance = 9;
 export interface DevClusterOptions {
   readonly isFresh: boolean;
   readonly count: number;
+  /** The region of all nodes; undefined: each has its own. */
+  readonly region: string | undefined;
   readonly directory: string;
   /** The first port to try; 0 takes any. */
   readonly port: number;
@@ -54,6 +56,10 @@ export class DevCluster {
 
   /** @throws OptionsError */
   constructor(options: DevClusterOptions, progress: CliProgressReporter) {
+    if (options.region !== undefined && options.count === 2)
+      throw new OptionsError(
+        'A region of two nodes takes no writes while one is away: use three, or leave out --region.',
+      );
     if (options.share !== undefined) checkDevProxyOptions({ address: options.share, directory: builtFile('examples') });
     this.#options = options;
     this.#progress = progress;
@@ -101,7 +107,8 @@ export class DevCluster {
     const peers = names.map((name, index) => `${name}=http://127.0.0.1:${ports[index]}`).join(',');
     progress.show(`Starting ${names.length} nodes…`);
     for (const [index, name] of names.entries()) {
-      const [listen, data, region] = [`127.0.0.1:${ports[index]}`, join(directory.path, name), regions[index]!];
+      const [listen, data] = [`127.0.0.1:${ports[index]}`, join(directory.path, name)];
+      const region = this.#options.region ?? regions[index]!;
       const command = [
         ...[nodeProgram(), this.#options.program, 'serve', '--node', name, '--listen', listen],
         ...['--data', data, '--peers', peers, '--region', region, '--cluster', directory.cluster],

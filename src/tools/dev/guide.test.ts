@@ -75,6 +75,13 @@ test('where PouchDB is not installed the line installs it first', () => {
   expect(sync('/opt/pouchdb.js')).toMatch(/^node -e .*require\("\/opt\/pouchdb\.js"\)/);
 });
 
+test('separate regions come with their price, and one region without the step that needs two', () => {
+  expect(formatDevClusterGuide(guide)).toMatch(/with one disk.*"--region main"/);
+  const text = formatDevClusterGuide({ ...guide, nodes: guide.nodes.map((each) => ({ ...each, region: 'main' })) });
+  expect(text).toContain('Eight things to try');
+  expect(text).not.toMatch(/one disk|Cut main off/);
+});
+
 test('one node alone can be tried too', () => {
   expect(formatDevClusterGuide({ ...guide, nodes: [node(1)] })).toContain('kill -9 1001');
 });

@@ -66,12 +66,16 @@ export function buildTutorialSteps(guide: DevClusterGuide): readonly TutorialSte
       title: `Read the changes feed of ${last.name} (with &feed=continuous it goes on for ever)`,
       lines: [`curl -s '${last.url}/calendar/_changes?limit=5&include_docs=true'`],
     },
-    ...(one === last ? [] : [conflictStep(guide)]),
+    ...(hasSeveralRegions(guide) ? [conflictStep(guide)] : []),
     ...(guide.leader === undefined || guide.nodes.length < nodesForFailover
       ? []
       : // These come last: nothing starts the killed leader again, and the carts need all nodes.
         [switchStep(guide), missedWriteStep(guide), ...failoverSteps(guide)]),
   ];
+}
+
+function hasSeveralRegions({ nodes }: DevClusterGuide): boolean {
+  return new Set(nodes.map(({ region }) => region)).size > 1;
 }
 
 /** With fewer nodes, no majority is left when one of them is killed. */
@@ -185,12 +189,17 @@ export function quoteShellArgument(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
 
-/** With one node, with two, and with more. */
+/** With one node, with two, with one region, and with more. */
 const numberWords: ReadonlyMap<number, string> = new Map([
   [4, 'Four'],
   [5, 'Five'],
+  [8, 'Eight'],
   [9, 'Nine'],
 ]);
+
+const oneDiskText = `Each node is a region of its own, so it takes writes to calendar, notes, wiki and the apps while it is cut off.
+The price: it acknowledges them with one disk, and they can be lost with it. "--region main" prevents that.
+`;
 
 export function formatDevClusterGuide(guide: DevClusterGuide): string {
   const roleOf = (name: string) =>
@@ -202,6 +211,7 @@ export function formatDevClusterGuide(guide: DevClusterGuide): string {
   return [
     formatTextTable([['node', 'URL', 'region', 'pid', 'ledger', 'data'], ...rows]),
     `databases: ${guide.databases.join(', ')}\n`,
+    ...(hasSeveralRegions(guide) ? [oneDiskText] : []),
     ...(guide.apps.length === 0 ? [] : [appsText(guide)]),
     ...(guide.isOnWindows
       ? ['The things to try need bash and its signals: run "tercet dev" in WSL to see them.\n']
