@@ -13,6 +13,8 @@ x-node: &node
     nofile: 65536
   environment:
     TERCET_PEERS: n1=http://n1:5984,n2=http://n2:5984,n3=http://n3:5984
+    # Without a common region, each node acknowledges writes to multi-leader databases with its own disk alone.
+    TERCET_REGION: main
     TERCET_ADMIN: ${TERCET_ADMIN:?write TERCET_ADMIN=NAME:PASSWORD into .env}
     TERCET_SECRET: ${TERCET_SECRET:?write TERCET_SECRET=32 or more random characters into .env}
   # Compose restarts no unhealthy container, so this probe can tell whether the node is ready.

@@ -70,6 +70,8 @@ spec:
             - serve
             # Give each cluster a name of its own. It cannot change later.
             - --cluster=eu1
+            # Without a common region, each node acknowledges writes to multi-leader databases with its own disk alone.
+            - --region=main
             - --peers=tercet-0=http://tercet-0.tercet-peers:5984,tercet-1=http://tercet-1.tercet-peers:5984,tercet-2=http://tercet-2.tercet-peers:5984
           env:
             - name: TERCET_NODE

@@ -48,7 +48,10 @@ test('a read replica forwards writes, and needs the leader only for linearizable
   const [directory, [port]] = await Promise.all([harness.temporaryDirectory(), freePorts(1)]);
   const secret = 's'.repeat(32);
   await writeFile(join(directory, 'secret'), secret);
-  const leader = await harness.startNode({ environment: { ...admin, TERCET_SECRET: secret } });
+  const leader = await harness.startNode({
+    flags: ['--region', 'main'],
+    environment: { ...admin, TERCET_SECRET: secret },
+  });
   await connect(leader.url, { credentials }).createDatabase('orders');
   const [serve, add, read] = withLocalValues(recipeBlock('Read replicas'), {
     '10.0.0.1:5984': `127.0.0.1:${leader.port}`,

@@ -111,7 +111,9 @@ it.skipIf(!isLinux)(
       await n1.expectDone(install);
       expect(await readFile(join(folder, 'opt/tercet/node_modules/tercet/dist/src/build.txt'), 'utf8')).toBe(build);
       await Promise.all(machines.map(startNode));
-      await expect.poll(() => n2.type(status), { interval: 300, timeout: 60_000 }).toContain('3 of 3 voters');
+      await expect
+        .poll(() => n2.type(status), { interval: 300, timeout: 60_000 })
+        .toMatch(/3 of 3 voters.*^Region main: n\d leads \(n\d, n\d, n\d\)$/ms);
       await n2.expectDone(create);
     }
     const secretFiles = [

@@ -64,7 +64,7 @@ it('gives three nodes options that they take, each with its own volume and port'
     const read = readServeCommandOptions({ argv, environment, readFile: readFileSync });
     expect([command, read]).toMatchObject([
       'serve',
-      { options: { name, dataDirectory: last('VOLUME'), listen: `0.0.0.0:${last('EXPOSE')}` } },
+      { options: { name, region: 'main', dataDirectory: last('VOLUME'), listen: `0.0.0.0:${last('EXPOSE')}` } },
     ]);
     if (read.kind === 'options') expect(resolveNodeOptions(read.options).peers).toHaveLength(2);
     expect(environment.TERCET_PEERS).toContain(`${name}=http://${name}:${last('EXPOSE')}`);
