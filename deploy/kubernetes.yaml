@@ -6,6 +6,7 @@
 #   kubectl create secret generic tercet-backup --from-literal=key-id=… --from-literal=secret=…
 #   kubectl apply -f kubernetes.yaml
 #
+# A later `kubectl apply` restarts no node. docs/operating/growing.md says how to update the pods.
 # After a lost disk, delete the pod and its PersistentVolumeClaim. Never give a node a volume from a snapshot.
 # A change of `replicas` changes no membership: see docs/operating/members.md.
 
@@ -44,8 +45,13 @@ metadata:
 spec:
   serviceName: tercet-peers
   replicas: 3
-  # After a full stop, the first node is not ready without a second one. Updates still take one pod at a time.
+  # After a full stop, the first node is not ready without a second one.
   podManagementPolicy: Parallel
+  # With Parallel, a rolling update deletes a healthy pod while another one is down, and ignores the disruption budget.
+  updateStrategy:
+    type: OnDelete
+    # Without this, Kubernetes refuses the file for a StatefulSet that has had rolling updates.
+    rollingUpdate: null
   selector:
     matchLabels: { app: tercet }
   template:
@@ -56,7 +62,11 @@ spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 60
-      securityContext: { runAsNonRoot: true, fsGroup: 1000, fsGroupChangePolicy: OnRootMismatch }
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile: { type: RuntimeDefault }
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -138,7 +148,9 @@ spec:
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
-      securityContext: { runAsNonRoot: true }
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile: { type: RuntimeDefault }
       containers:
         - name: backup
           image: registry.example/tercet

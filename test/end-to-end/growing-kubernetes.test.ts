@@ -2,14 +2,15 @@
 
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { parseAllDocuments } from 'yaml';
 import { connect } from '../../src/sdk/client/client.ts';
 import { freePorts } from '../network/ports.ts';
 import { type S3Mock, startS3Mock } from '../support/s3-mock.ts';
+import { openTerminal } from '../support/terminal.ts';
 import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestProcess } from './harness.ts';
-import { recipeFile, withLocalValues } from './recipes.ts';
+import { recipeBlock, recipeFile, withLocalValues } from './recipes.ts';
 
 /** Nodes start seven times, which takes a busy machine its time. */
 vi.setConfig({ testTimeout: 120_000 });
@@ -127,6 +128,45 @@ test("the resources name each other, and the image's port and volume", () => {
     expect(server.ports).toContainEqual({ name: httpGet.port, containerPort: 5984 });
   const claim = statefulSet.volumeClaimTemplates[0]!.metadata.name;
   expect(server.volumeMounts).toContainEqual({ name: claim, mountPath: '/data' });
+});
+
+test.each([statefulSet, specOf('Deployment', 'tercet-backup')])(
+  'the pods of $selector.matchLabels.app have what the Pod Security Standard "restricted" demands',
+  ({ template }) => {
+    expect(template.spec).toMatchObject({
+      securityContext: { runAsNonRoot: true, seccompProfile: { type: 'RuntimeDefault' } },
+      containers: [{ securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } } }],
+      volumes: [{ emptyDir: {} }],
+    });
+  },
+);
+
+/** Has only commands that respect the disruption budget. A file marks a pod as outdated or unready, and a new pod is ready after a `sleep`. */
+const imitatedKubectl = `
+  kubectl() {
+    case "$*" in
+      'apply -f kubernetes.yaml') touch outdated/tercet-{0,1,2} ;;
+      'get statefulset'*updatedReplicas*) echo $((3 - $(ls outdated | wc -l))) ;;
+      'get statefulset'*readyReplicas*) echo $((3 - $(ls unready | wc -l))) ;;
+      'get statefulset'*) echo 1 ;;
+      'get pods'*) ls outdated ;;
+      'create --raw '*/eviction*)
+        local evicted=$(basename "$(dirname "$3")")
+        ! ls unready | grep -qv $evicted && mv outdated/$evicted unready && echo "evicted $evicted" >&2 ;;
+      *) exit 9 ;;
+    esac
+  }
+  sleep() { for new in $(ls unready); do test -e outdated/$new || rm unready/$new; done; }`;
+
+test('only evictions update the pods, so a pod that is down goes first and the others wait for it', async () => {
+  // The controller's rolling update would begin with tercet-2, whether or not the others are ready.
+  expect(statefulSet).toHaveProperty('updateStrategy', { type: 'OnDelete', rollingUpdate: null });
+  const terminal = openTerminal(await harness.temporaryDirectory());
+  onTestFinished(terminal.close);
+  await terminal.run(`mkdir outdated unready; touch unready/tercet-1; ${imitatedKubectl}`);
+  const shown = await terminal.run(recipeBlock('Kubernetes'));
+  expect(shown.match(/(?<=^evicted ).*|^Done$/gm)).toEqual(['tercet-1', 'tercet-0', 'tercet-2', 'Done']);
+  expect(await terminal.run('ls unready')).not.toContain('tercet');
 });
 
 test('the nodes keep their data through a restart, a lost disk and a full stop, and the backup stores a point', async () => {
