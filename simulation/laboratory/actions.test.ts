@@ -185,3 +185,30 @@ describe('causes', () => {
     }
   });
 });
+
+describe('a check', () => {
+  const check: LabAction = { kind: 'check', node: 'n1' };
+  const afterStory = (...actions: readonly [number, LabAction][]) => playScenario('silent-damage', 1, ...actions);
+  const oddAtEnd = (run: LabRun) => run.state(run.endsAt).nodes.n1!.odd;
+
+  it('names two nodes that agree on wrong bytes, and not the one that is right', async () => {
+    const damage = (node: string): [number, LabAction] => [4_000, { kind: 'damage', node, value: 'Jeju' }];
+    const run = await afterStory(damage('n1'), damage('n2'), [4_000, check]);
+    expect(oddAtEnd(run)).toEqual(['n1', 'n2'].map((node) => ({ node, document: 'trip' })));
+  });
+
+  it('finds nothing among writes and a slow node', async () => {
+    const writes = [0, 1, 2, 3, 4, 5].map((n): [number, LabAction] => [4_000 + 70 * n, write('n2', `${n}`)]);
+    const slow: LabAction = { kind: 'slow', node: 'n3', ms: 50 };
+    const runs = await Promise.all(
+      [0, 20, 40, 60].map((ms) => afterStory([3_900, slow], ...writes, [4_100 + ms, check])),
+    );
+    const hadSuspects = (run: LabRun) => sentMessagesOfKind(run, 'reading').some(({ at }) => at > 4_100_000);
+    expect(runs.some(hadSuspects)).toBe(true);
+    expect(runs.map(oddAtEnd)).toEqual([[], [], [], []]);
+  });
+
+  it('has no verdict while a node is down', async () => {
+    expect(oddAtEnd(await afterStory([4_000, { kind: 'kill', node: 'n3' }], [4_000, check]))).toBeUndefined();
+  });
+});

@@ -172,6 +172,16 @@ export const catalog: readonly Entry[] = [
     load: () => import('./scenarios/single-leader/no-backup.ts'),
   },
   {
+    id: 'silent-damage',
+    group: 'single-leader',
+    title: { en: 'Wrong in silence', ko: '소리 없이 어긋난 사본' },
+    summary: {
+      en: 'One copy changes, and nothing fails. Who notices?',
+      ko: '사본 하나가 바뀌었는데 오류는 없습니다. 누가 알아챌까요?',
+    },
+    load: () => import('./scenarios/single-leader/silent-damage.ts'),
+  },
+  {
     id: 'two-datacenters',
     group: 'multi-leader',
     topic: { en: 'Write conflicts', ko: '쓰기 충돌' },

@@ -47,12 +47,14 @@ interface MessageFact {
   readonly values: readonly string[];
 }
 
-interface StateFact extends Pick<NodeState, 'status' | 'role' | 'kept' | 'sources'> {
+interface StateFact extends Pick<NodeState, 'status' | 'role' | 'kept' | 'sources' | 'digests'> {
   readonly node: string;
   readonly epoch?: number | undefined;
   /** Of all documents. */
   readonly values: readonly string[];
   readonly branches: readonly string[];
+  /** Each is a node and a document, with a space between them. */
+  readonly odd: readonly string[] | undefined;
   /** The values of the entries in their order, with spaces between them. */
   readonly log: string;
   readonly committed: string;
@@ -106,7 +108,7 @@ function messageFact({ from, message: { epoch, values }, to }: LabEventOf<'sent'
   return { from, to, epoch, values };
 }
 
-export function stateFact(node: string, { documents, log = [], ...state }: NodeState): StateFact {
+export function stateFact(node: string, { documents, log = [], odd, ...state }: NodeState): StateFact {
   const textOf = (cells: typeof log) => cells.flatMap(({ value }) => value ?? []).join(' ');
   const revisions = documents.flatMap(({ graph = [] }) => graph);
   return {
@@ -114,6 +116,7 @@ export function stateFact(node: string, { documents, log = [], ...state }: NodeS
     node,
     values: documents.flatMap(({ values }) => values),
     branches: documents.flatMap(({ branches = [] }) => branches),
+    odd: odd?.map((copy) => `${copy.node} ${copy.document}`),
     log: textOf(log),
     committed: textOf(log.filter(({ isCommitted }) => isCommitted)),
     revisions: revisions.map(({ revision }) => revision),

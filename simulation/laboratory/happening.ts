@@ -67,6 +67,10 @@ export interface NodeState {
   readonly kept: readonly string[];
   /** The nodes from which this one copies. Only a multi-leader database with a named topology shows them. */
   readonly sources?: readonly string[];
+  /** The first digits of the digests that this node last gave to a check, one for each range of ids. */
+  readonly digests?: readonly string[];
+  /** The wrong copies that this node's last check has found. Absent: it has no verdict. */
+  readonly odd?: readonly { readonly node: string; readonly document: string }[];
 }
 
 export interface LogCell {

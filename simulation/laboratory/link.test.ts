@@ -49,6 +49,7 @@ it.each([
   ['do=1,write,minsu,n1,a%07', 'printable characters, not "a?"'],
   [`do=1,write,minsu,n1,${'a'.repeat(41)}`, '1 to 40 printable'],
   [[...'abcdefghi'].map((id) => `do=1,write,minsu,n1,a,${id}`).join('&'), '"number of documents" must be'],
+  ['do=1,damage,n1,a', '"hasCheck" must be'],
   ['do=1,heal&'.repeat(101), '"number of actions" must be a whole number from 0 to 100'],
   ['x'.repeat(100_000), '"link length" must be'],
 ])('refuses bad link %#, and names the cause', async (query, message) => {

@@ -107,7 +107,7 @@ describe.each(['single-leader', 'multi-leader', 'leaderless'])('random actions o
   );
 });
 
-/** One scenario for each kind of cluster: elected, appointed, with a phone, with a resolver, with a counter, with hints, with five replicas, with a switch, with a new node, with a ring, with graphs. */
+/** One scenario for each kind of cluster: elected, appointed, with a phone, with a resolver, with a counter, with hints, with five replicas, with a switch, with a new node, with a ring, with graphs, with a check. */
 const kinds = [
   'leader-cut-off',
   'appointed-leader',
@@ -120,6 +120,7 @@ const kinds = [
   'new-follower',
   'topologies',
   'no-order',
+  'silent-damage',
 ];
 
 describe.each(isLong ? catalog.map(({ id }) => id) : kinds)('random actions in %s', (id) => {

@@ -38,6 +38,8 @@ export interface LabStrategySettings {
   readonly showsGraphs?: boolean;
   /** The strategy that the action `switch` gives the database. */
   readonly switchesTo?: 'single-leader';
+  /** The actions `damage`, `check` and `repair` work. */
+  readonly hasCheck?: boolean;
 }
 
 export interface LabQuorum {
@@ -55,6 +57,10 @@ export type LabAction =
   | { readonly kind: 'kill' | 'restart' | 'pause' | 'resume' | 'promote'; readonly node: string }
   /** Begins the switch of the settings, if the node leads. */
   | { readonly kind: 'switch'; readonly node: string }
+  /** The node's copy of the setup's document gets this value, and keeps its revision. */
+  | { readonly kind: 'damage'; readonly node: string; readonly value: string }
+  /** The node compares all replicas. `repair` then repairs the odd ones. */
+  | { readonly kind: 'check' | 'repair'; readonly node: string }
   /** `isolate` cuts a place off from all nodes. Its clients still reach it. `rejoin` mends all its lines. */
   | { readonly kind: 'isolate' | 'rejoin'; readonly node: string }
   | { readonly kind: 'cut' | 'mend'; readonly from: string; readonly to: string; readonly isOneWay?: boolean }

@@ -22,6 +22,9 @@ export const verbs = dictionary<Record<LabAction['kind'], string>>({
     resume: 'Resume',
     promote: 'Promote',
     switch: 'Switch the strategy',
+    damage: 'Damage the copy',
+    check: 'Check',
+    repair: 'Check and repair',
     isolate: 'Cut off',
     rejoin: 'Reconnect',
     cut: 'Cut',
@@ -42,6 +45,9 @@ export const verbs = dictionary<Record<LabAction['kind'], string>>({
     resume: '깨우기',
     promote: '승격',
     switch: '복제 방식 전환',
+    damage: '사본 손상',
+    check: '검사',
+    repair: '검사 후 복구',
     isolate: '고립',
     rejoin: '다시 연결',
     cut: '끊기',
@@ -71,6 +77,9 @@ export const terms = dictionary({
     log: (last: number, committed: number) => `log up to ${last}, committed up to ${committed}`,
     revisions: (count: number) => `revisions: ${count}`,
     sources: 'copies from',
+    digests: 'digests',
+    equal: 'no copy differs',
+    odd: 'wrong copy',
     book: 'In the book',
   },
   ko: {
@@ -86,6 +95,9 @@ export const terms = dictionary({
     log: (last: number, committed: number) => `로그 ${last}번까지, 커밋 ${committed}번까지`,
     revisions: (count: number) => `리비전 ${count}개`,
     sources: '복제 원본',
+    digests: '요약값',
+    equal: '어긋난 사본 없음',
+    odd: '어긋난 사본',
     book: '책의 주제',
   },
 });
@@ -144,6 +156,7 @@ export function actionText(action: LabAction): string {
   const verb = verbs()[action.kind];
   switch (action.kind) {
     case 'write':
+    case 'damage':
       return `${verb}: ${listOf([action.value])}`;
     case 'cut':
     case 'mend':
@@ -197,7 +210,7 @@ export function roleText(state: NodeState): string {
 
 /** A state as short statements. The statements that a change adds describe that change. */
 export function factsOf(state: NodeState): string[] {
-  const { epoch, log = [], documents, kept, sources } = state;
+  const { epoch, log = [], documents, kept, sources, digests, odd } = state;
   const committed = log.findLast(({ isCommitted }) => isCommitted)?.index;
   return [
     roleText(state),
@@ -210,5 +223,12 @@ export function factsOf(state: NodeState): string[] {
     ]),
     kept.length > 0 ? `${terms().kept}: ${listOf(kept)}` : '',
     sources ? `${terms().sources}: ${listOf(sources) || terms().nothing}` : '',
+    digests ? `${terms().digests}: ${digests.join(' ')}` : '',
+    odd ? verdictText(odd) : '',
   ].filter(Boolean);
+}
+
+export function verdictText(odd: NonNullable<NodeState['odd']>): string {
+  const copies = odd.map(({ document, node }) => `${nameOf(document)} (${node})`);
+  return odd.length === 0 ? terms().equal : `${terms().odd}: ${copies.join(', ')}`;
 }

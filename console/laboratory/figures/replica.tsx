@@ -4,7 +4,16 @@ import { Clock, Mail, MapPin, Plane, Plug, Power, Smartphone, Snail, Unplug, Wif
 import { epochClass, roleSymbol } from '../../diagram/epochs.ts';
 import { isCutOff } from '../experiment/bands.ts';
 import { listOf, nameOf } from '../experiment/names.ts';
-import { actionText, factsOf, roleText, shownRole, skewText, terms, verbs } from '../experiment/sentences.ts';
+import {
+  actionText,
+  factsOf,
+  roleText,
+  shownRole,
+  skewText,
+  terms,
+  verbs,
+  verdictText,
+} from '../experiment/sentences.ts';
 import { facingRegions } from '../stage/seats.ts';
 import { IconButton } from '../theatre/icon-button.tsx';
 import { Documents, Log } from './contents.tsx';
@@ -35,6 +44,12 @@ export function ReplicaFigure(props: FigureProps) {
             {node.documents.length === 0 && !node.log?.length && <small>{terms().empty}</small>}
             {node.log && <Log cells={node.log} />}
             <Documents documents={node.documents} colours={experiment.colours.value} />
+            {node.digests && (
+              <span class="lab-document">
+                <small>{terms().digests}</small> <code>{node.digests.join(' ')}</code>
+              </span>
+            )}
+            {node.odd && <span class={node.odd.length > 0 ? 'lab-tag' : undefined}>{verdictText(node.odd)}</span>}
             {node.kept.length > 0 && (
               <span class="lab-tag">
                 <Mail /> {terms().kept}: {listOf([...new Set(node.kept)])}

@@ -80,6 +80,7 @@ const emblems: Readonly<Record<string, readonly [form: keyof typeof forms, place
   'sleeping-leader': ['fan', 'zZ1 ★2 ●2', '~~>'],
   'appointed-leader': ['fan', '✕0 ?1 ?1', '~~-'],
   'no-backup': ['fan', '???2 ???2 ???2', '>>'],
+  'silent-damage': ['fan', '≠2 =1 =1', '--'],
   'two-datacenters': ['pair', 'A2 B3', 'x'],
   'calendar-on-a-plane': ['row', '✈\uFE0E2 ★0 ✎3', 'x>'],
   'wiki-for-two': ['merge', '¶1 A2 B3 AB4', '----'],

@@ -56,9 +56,19 @@ function checkAction(setup: LabSetup, action: LabAction): void {
     case 'switch':
       checkAmong('switchesTo', setup.settings.switchesTo, ['single-leader']);
       return;
+    case 'damage':
+      checkText('value', action.value);
+      return checkHasCheck(setup);
+    case 'check':
+    case 'repair':
+      return checkHasCheck(setup);
     case 'promote':
       checkAmong('strategy', setup.strategy, ['single-leader']);
   }
+}
+
+function checkHasCheck({ settings }: LabSetup): void {
+  checkAmong('hasCheck', `${settings.hasCheck === true}`, ['true']);
 }
 
 function checkRequest(setup: LabSetup, request: LabClientRequest): void {

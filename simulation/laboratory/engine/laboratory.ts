@@ -54,6 +54,9 @@ export class Laboratory {
       if ('client' in action) return this.#request(action, id);
       if (action.kind === 'promote') return this.stage.promote?.(action.node);
       if (action.kind === 'switch') return this.stage.switchStrategy?.(action.node);
+      if (action.kind === 'damage') return this.stage.damage?.(action.node, this.setup.document, action.value);
+      if (action.kind === 'check' || action.kind === 'repair')
+        return this.stage.check?.(action.node, action.kind === 'repair');
       this.#lines.adjust(this.history.present);
       for (const name of Object.keys(before.nodes))
         this.#adjust(name, before, action.kind === 'restart' && action.node === name);

@@ -21,6 +21,8 @@ export interface StrategyStage {
   serve(request: PendingLabRequest, reply: LabReplyCallback): void;
   promote?(name: string): void;
   switchStrategy?(name: string): void;
+  damage?(name: string, document: string, text: string): void;
+  check?(name: string, repairs: boolean): void;
 }
 
 export interface StageContext {

@@ -40,14 +40,14 @@ const expectsAll: PendingClusterJoins = {
 export class SingleLeaderStage implements StrategyStage {
   readonly messages = singleLeaderWords;
   readonly drainMs = 2_500;
-  readonly #surroundings: StageContext;
+  protected readonly surroundings: StageContext;
+  protected readonly values = new ValueTextTable();
   readonly #cluster: SimulatedCluster;
-  readonly #values = new ValueTextTable();
-  readonly #view = new SingleLeaderView(this.#values);
+  readonly #view = new SingleLeaderView(this.values);
 
   constructor(surroundings: StageContext) {
     const { lines, setup, world } = surroundings;
-    this.#surroundings = surroundings;
+    this.surroundings = surroundings;
     this.#cluster = calmGroup(
       world,
       namesOf(setup, 'node'),
@@ -59,7 +59,7 @@ export class SingleLeaderStage implements StrategyStage {
 
   start(): void {
     this.#cluster.start();
-    if (this.#surroundings.setup.settings.hasNewcomer) this.#joinLater(this.#cluster.nodes.at(-1)!);
+    if (this.surroundings.setup.settings.hasNewcomer) this.#joinLater(this.#cluster.nodes.at(-1)!);
   }
 
   machine(name: string): SimulatedNode {
@@ -72,13 +72,13 @@ export class SingleLeaderStage implements StrategyStage {
 
   promote(name: string): void {
     const [node, leader] = [this.machine(name), this.#cluster.leader()];
-    if (leader === undefined || leader === node || this.#surroundings.setup.settings.isAppointed)
+    if (leader === undefined || leader === node || this.surroundings.setup.settings.isAppointed)
       node.request((id) => ({ kind: 'promote', id }));
     else leader.request((id) => ({ kind: 'transfer', id, to: node.id }));
   }
 
   serve(request: PendingLabRequest, reply: LabReplyCallback): void {
-    const { world } = this.#surroundings;
+    const { world } = this.surroundings;
     const process = this.machine(request.node).process();
     const deadline = world.now() + leaderWait;
     const attempt = world.carry(() =>
@@ -94,7 +94,7 @@ export class SingleLeaderStage implements StrategyStage {
 
   /** A new node asks the leader again and again, and the leader takes one step each time. */
   #joinLater(newcomer: SimulatedNode): void {
-    const { lines, recorder, world } = this.#surroundings;
+    const { lines, recorder, world } = this.surroundings;
     const ask = (leader: SimulatedNode) =>
       lines.send(newcomer.name, leader.name, { kind: 'joining', topic: 'repair', values: [] }, () => {
         const change = leader.joiningStep(newcomer.id, expectsAll);
@@ -116,7 +116,7 @@ export class SingleLeaderStage implements StrategyStage {
     if (leader === undefined || this.machine(leader).process() === undefined) return reply({ outcome: 'refused' });
     if (leader === node.id) return this.#write(request, reply);
     const forwarded = { ...request, node: nodeNameOfNodeId(leader) };
-    this.#surroundings.lines.ask(
+    this.surroundings.lines.ask(
       node.name,
       forwarded,
       (_, back) =>
@@ -130,9 +130,9 @@ export class SingleLeaderStage implements StrategyStage {
   #write(request: Extract<PendingLabRequest, { kind: 'write' }>, reply: LabReplyCallback): void {
     const { document } = request;
     const node = this.machine(request.node);
-    const policy = policies[ackOf(this.#surroundings.setup, request)!];
+    const policy = policies[ackOf(this.surroundings.setup, request)!];
     const ack = { policy, onTimeout: 'block', timeoutTicks: 1 } as const;
-    const value = this.#values.add(request.value);
+    const value = this.values.add(request.value);
     node.write({ document, expected: latestValue(node, document), value, ack }, (told) => {
       if (told.kind !== 'acknowledged') return reply({ outcome: told.kind });
       reply({
@@ -147,7 +147,7 @@ export class SingleLeaderStage implements StrategyStage {
     const { after = 0, consistency = 'linearizable', document, node } = request;
     this.machine(node).read({ document, level: consistency, after, staleMsMax: 0 }, (told) => {
       if (told.kind === 'refused') return reply({ outcome: 'refused' });
-      const values = told.value === absent ? [] : [this.#values.textOf(told.value)];
+      const values = told.value === absent ? [] : [this.values.textOf(told.value, node)];
       reply({ outcome: 'ok', position: told.index, values, copies: [node] });
     });
   }

@@ -38,7 +38,7 @@ export class SingleLeaderView {
       );
       return {
         id,
-        values: [this.#values.textOf(current)],
+        values: [this.#values.textOf(current, node.name)],
         branches: [...branches].map((value) => this.#values.textOf(value)),
       };
     });
