@@ -1,10 +1,11 @@
 /**
- * A group whose copies can go wrong, and `tercet check` on it. The digests and the verdict are production code; the walk around them is
- * a model. A check ends without a verdict when a node does not answer.
+ * A group whose copies can go wrong, and `tercet check` on it. The digests, the verdict and the plan of repairs are production code;
+ * the walk around them is a model. A check ends without a verdict when a node does not answer.
  *
  *     digests of ranges ─► lists of the ranges that differ ─► three readings of the suspects ─► verdict ─► repair
  */
 
+import { planRepairs } from '../../../../src/core/check/repair-plan.ts';
 import {
   areDigestsEqual,
   type DocumentDigest,
@@ -28,6 +29,8 @@ type MessageKind = keyof typeof checkingWords;
 const boundary = 'n';
 const ranges = [(id: string) => id < boundary, (id: string) => id >= boundary];
 const shownDigits = 4;
+/** All replicas belong to one log. */
+const group = 'cluster';
 
 const digestOfText = (text: string) =>
   digestOfLeafContent({ body: new TextEncoder().encode(text), attachments: [] }, digest128);
@@ -75,10 +78,8 @@ export class CheckingStage extends SingleLeaderStage {
     const copies = verdicts.flatMap(({ id, odd }) => odd.map(({ node }) => ({ node, document: id })));
     this.#odd.set(asker, copies);
     if (!repairs) return;
-    for (const node of new Set(copies.map((copy) => copy.node))) {
-      const source = nodes.find((name) => verdicts.every(({ right }) => right.includes(name)));
-      if (source !== undefined) yield* this.#repair(asker, node, source);
-    }
+    const replicas = nodes.map((node) => ({ node, group, logged: true }));
+    for (const { from, replica } of planRepairs(replicas, verdicts)) yield* this.#repair(asker, replica.node, from[0]!);
   }
 
   *#judge(asker: string, nodes: readonly string[], suspects: readonly string[]) {
@@ -92,7 +93,7 @@ export class CheckingStage extends SingleLeaderStage {
     return suspects.flatMap((id, at) => {
       const replicas = nodes.map((node, place) => ({
         node,
-        group: 'cluster',
+        group,
         readings: [first[place]![at]!, second[place]![at]!, third[place]![at]!] as const,
       }));
       const verdict = judgeDocumentCopies(replicas, { hasCaughtUp: caughtUpOnce && caughtUpTwice });
