@@ -131,9 +131,10 @@ test("the manual's cluster keeps every acknowledged write when its leader is cut
 test('without a region, multi-leader databases lose writes, until a rolling restart has given the nodes one', async () => {
   const cluster = await deploy(withLocalValues(nodeJson, { '"region": "main",': '' }));
   await cluster.loseDiskOf(cluster.nodes[2]!);
+  // The writes just before the cut may be lost too, so their number varies.
   await expect
-    .poll(async () => (await cluster.missing()).map((path) => path.split('/')[0]))
-    .toEqual([sharedDatabase('board'), 'multi-leader', userDatabase('ben')]);
+    .poll(async () => new Set((await cluster.missing()).map((path) => path.split('/')[0])))
+    .toEqual(new Set([sharedDatabase('board'), 'multi-leader', userDatabase('ben')]));
   const lost = await cluster.missing();
 
   await cluster.configure(nodeJson);
@@ -144,5 +145,5 @@ test('without a region, multi-leader databases lose writes, until a rolling rest
     await untilReady(node);
   }
   await cluster.loseDiskOf(await cluster.untilOneRegion());
-  await expect.poll(cluster.missing).toEqual(lost);
+  await expect.poll(async () => (await cluster.missing()).filter((path) => !lost.includes(path))).toEqual([]);
 });
