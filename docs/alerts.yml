@@ -149,6 +149,10 @@ groups:
         for: 2m
         annotations:
           summary: "{{ $labels.member }} fails /readyz: tercet status says why"
+      - alert: TercetReplicasDiffer
+        expr: max by (database) (tercet_finding{cause="replicasDiffer"})
+        annotations:
+          summary: "The replicas of {{ $labels.database }} differ: tercet check names the documents"
       - alert: TercetBackupDamaged
         expr: max(tercet_finding{cause="backupDamaged"})
         annotations:
@@ -175,13 +179,13 @@ groups:
           summary: "One lost disk can take acknowledged writes of {{ $labels.database }}: tercet status says how to add a second"
       # Work that takes its time, and states that you may have chosen.
       - alert: TercetStatusWarnsForADay
-        expr: max by (cause, database, member) (tercet_finding{cause=~"filling|restoring|fewCopies|certificateEnding|versionsDiffer|newSecretMissing|oldSecretAccepted|twoVoters|oneCopy|localOnly"})
+        expr: max by (cause, database, member) (tercet_finding{cause=~"notFoundEqual|filling|restoring|fewCopies|certificateEnding|versionsDiffer|newSecretMissing|oldSecretAccepted|twoVoters|oneCopy|localOnly"})
         for: 1d
         annotations:
           summary: "tercet status has reported {{ $labels.cause }} for a day {{ $labels.database }}{{ $labels.member }}"
       # All other findings, also those of later releases.
       - alert: TercetStatusWarns
-        expr: max by (cause, database, member) (tercet_finding{cause!~"notReady|backupDamaged|quarantine|quotaReached|writesRefused|oneDisk|filling|restoring|fewCopies|certificateEnding|versionsDiffer|newSecretMissing|oldSecretAccepted|twoVoters|oneCopy|localOnly"})
+        expr: max by (cause, database, member) (tercet_finding{cause!~"replicasDiffer|notFoundEqual|notReady|backupDamaged|quarantine|quotaReached|writesRefused|oneDisk|filling|restoring|fewCopies|certificateEnding|versionsDiffer|newSecretMissing|oldSecretAccepted|twoVoters|oneCopy|localOnly"})
         for: 15m
         annotations:
           summary: "tercet status reports {{ $labels.cause }} {{ $labels.database }}{{ $labels.member }}"

@@ -101,7 +101,10 @@ export function Adding({ frame, now, tell }: FormProps) {
   return (
     <FormDialog {...frame} onSubmit={submit}>
       <p>{words().startFirst}</p>
-      <code class="note">tercet serve --node NAME --listen HOST:PORT --join {now.asked.url ?? 'URL'}</code>
+      <code class="note">
+        tercet serve --node NAME --listen HOST:PORT --join {now.asked.url ?? 'URL'}
+        {now.asked.region && !isWitness && ` --region ${now.asked.region}`}
+      </code>
       <Field label={words().name} name="name" required />
       <Field label={words().url} name="url" placeholder="http://10.0.0.4:5984" required />
       <label class="check">

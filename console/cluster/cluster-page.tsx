@@ -6,6 +6,7 @@ import { acknowledgingDisksOf } from '../../src/core/overview/acknowledging-disk
 import type { HealthAdvice } from '../../src/core/overview/health-summary.ts';
 import {
   lastBackupPointsOf,
+  lastReplicaCheckOf,
   nodeDatabaseCount,
   type ObservedClusterState,
 } from '../../src/core/overview/observed-cluster-state.ts';
@@ -87,6 +88,7 @@ function Figures({ now }: { readonly now: ObservedClusterState }) {
   const voters = group.electors.length;
   const conflicts = Math.max(...answering.map(({ health }) => health?.open_conflicts ?? 0));
   const disks = [...new Set(acknowledgingDisksOf(now).map((row) => row.disks))];
+  const check = lastReplicaCheckOf(now);
   const figures = {
     voters: (
       <span class={group.missing.length === 0 ? '' : group.spare < 0 ? 'bad' : 'warn'}>
@@ -106,6 +108,14 @@ function Figures({ now }: { readonly now: ObservedClusterState }) {
           <dd>{figure}</dd>
         </div>
       ))}
+      {check && (
+        <div>
+          <dt>{words().foundEqual}</dt>
+          <dd class={check.differing.databases > 0 ? 'warn' : ''}>
+            {check.equal_age_ms === undefined ? words().notYet : formatAge(check.equal_age_ms, language.value)}
+          </dd>
+        </div>
+      )}
       {lastBackupPointsOf(now).map(({ age_ms: ageMs, complete, overdue, target, verified }) => (
         <div key={target} title={target}>
           <dt>{words().lastPoint}</dt>

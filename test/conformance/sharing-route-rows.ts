@@ -68,6 +68,11 @@ const ofServer: readonly Row[] = [
   ['POST /_backup/changes', 'server', 200, body({ scope: 'once' })],
   ['POST /_backup/targets', 'server', 200, body({ target: '{db}', made_at: '2020-01-01T00:00:00Z', complete: true })],
   ['POST /_backup/verified', 'server', 200, body({ target: '{db}', damaged: false })],
+  ['GET /_check', 'server', 200],
+  ['POST /_check', 'server', 200, body({ databases: [], complete: true, differing: [] })],
+  ['POST /_check/step', 'server', 200, body({ database: '{db}' })],
+  ['POST /_check/leaf', 'server', 400, empty],
+  ['POST /_check/repair', 'server', 400, empty],
   ['GET /_backup/targets', 'server', 200],
   ['DELETE /_backup/targets?target={db}', 'server', 200],
   // This cluster has no bucket, and says so only to an admin.

@@ -11,6 +11,7 @@ import {
 } from '../../src/storage/store/keys.ts';
 import type { StoreEntry } from '../../src/storage/store/store.ts';
 import { runCheckCommand } from '../../src/tools/cli/check.ts';
+import { runStatusCommand } from '../../src/tools/cli/status.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
 import type { Layout } from './layout.ts';
 import type { Host } from './machines/host.ts';
@@ -134,6 +135,8 @@ describe.each(setups)('$strategy, regions $regions', ({ regions, strategy }) => 
         ...Object.entries(faults).map(([id, fault]) => `shop "${id}": ${odd.name} ${fault}. ${verdict}`),
       ]);
       expect(found.code).toBe(1);
+      const status = async () => (await Operator.of(world).run(runStatusCommand, odd)).printed;
+      expect(await status()).toMatch(`The replicas of shop differ, with odd copies on ${odd.name}.`);
 
       expect(await shop.repair()).toMatchObject({ code: 0, printed: expect.stringContaining('Repaired 6 documents') });
       expect(shop.keptCopies()).toHaveLength(5);
@@ -142,6 +145,10 @@ describe.each(setups)('$strategy, regions $regions', ({ regions, strategy }) => 
       );
       await Operator.of(world).untilCalm();
       for (const host of world.cluster.members) expect(await shop.shownAt(host)).toEqual(healthy);
+      expect(await status()).toMatch(/^All is well.*All replicas were last found equal/s);
+      expect((await world.insist('admin', 'GET /metrics')).json).toMatch(
+        /^tercet_replicas_equal_timestamp_seconds \d+$/m,
+      );
     }),
   );
 

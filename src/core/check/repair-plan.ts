@@ -5,7 +5,7 @@
  * must count their changes alike. That needs a member of the same log whose copies are right in all documents that differ.
  */
 
-import type { CopyFault, DocumentVerdict } from './verdict.ts';
+import type { CopyFault, OddCopies } from './odd-copies.ts';
 
 export interface CheckedReplica {
   readonly node: string;
@@ -15,7 +15,7 @@ export interface CheckedReplica {
   readonly logged: boolean;
 }
 
-export interface DocumentDifference extends DocumentVerdict {
+export interface DocumentDifference extends OddCopies {
   readonly id: string;
 }
 

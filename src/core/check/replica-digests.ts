@@ -8,7 +8,7 @@
  * A digest covers the bytes of the live leaves, because a revision's id stays the same when its stored bytes change. Tombstones and
  * ancestors are left out: healthy replicas forget them at different times, and one that matters shows as a live leaf elsewhere.
  *
- * A replica that lags has other digests too. verdict.ts tells lag from a difference.
+ * A replica that lags has other digests too. odd-copies.ts tells lag from a difference.
  */
 
 import type { DigestFunction } from '../document/graph/revision.ts';

@@ -13,6 +13,7 @@ import type { DiskErrorCode } from '../errors/errors.ts';
 import { acknowledgingDisksOf } from './acknowledging-disks.ts';
 import {
   lastBackupPointsOf,
+  lastReplicaCheckOf,
   type NodeWithStatusReport,
   nodeNamesOf,
   type ObservedClusterState,
@@ -39,6 +40,9 @@ export const healthyReplicationLagMsMax = 5_000;
 const partitionMsMin = 5_000;
 const freeShareMin = 0.1;
 const freeBytesEnough = 10e9;
+
+/** The daily check may miss a day, because a node is away just then. */
+const foundEqualAgeMsMax = 3 * 86_400_000;
 
 const rules = {
   removed: ({ asked }) => Boolean(asked.cluster.removed) && { nodes: [asked.name] },
@@ -102,6 +106,10 @@ const rules = {
   },
   diskForgot: diskRule('lost_writes'),
   damaged: nodesWhere(({ health }) => health?.damaged_values),
+  replicasDiffer: (state) => {
+    const check = lastReplicaCheckOf(state);
+    return check !== undefined && check.differing.databases > 0 && { nodes: check.nodes, databases: check.differing };
+  },
   bucketDamaged: nodesWhere(({ health }) => health?.bucket?.damaged_contents),
   bucketFailing: bucketRule(['failing', 'unconfigured']),
   certificateExpired: nodesWhere(({ health }) => health?.certificate === 'expired'),
@@ -201,6 +209,11 @@ const noticeRules = {
     return hasMoreDisks && rows.length > 0 && { nodes: [], databases: unionOfDatabases(rows) };
   },
   writesRefused: databasesRule('refusing'),
+  notFoundEqual: (state) => {
+    const check = lastReplicaCheckOf(state);
+    const isOld = (check?.equal_age_ms ?? Number.POSITIVE_INFINITY) > foundEqualAgeMsMax;
+    return check?.has_run === true && check.differing.databases === 0 && isOld && { nodes: [] };
+  },
 } satisfies Record<string, Rule>;
 
 export type HealthProblemCause = keyof typeof rules | keyof typeof noticeRules;

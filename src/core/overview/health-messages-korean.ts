@@ -92,6 +92,10 @@ export const koreanClusterHealthTexts: ClusterHealthTexts = {
       `${nodes} 노드의 디스크에서 데이터가 손상되었습니다.`,
       '다른 복제본이 있으면 몇 초 안에 복구합니다. 계속되면 로그에 나온 문서를 백업에서 복원하세요.',
     ],
+    replicasDiffer: ({ databases, nodes }) => [
+      `${databases} 데이터베이스의 복제본이 서로 다르고, 어긋난 사본은 ${nodes} 노드에 있습니다.`,
+      '`tercet check` 명령이 해당 문서를 알려 주고, `tercet check --repair` 명령이 어긋난 사본을 바꿉니다.',
+    ],
     bucketDamaged: ({ nodes }) => [
       `${nodes} 노드가 버킷에서 사라졌거나 바뀐 객체를 발견했습니다.`,
       '`tercet attachments check` 명령이 해당 문서를 알려 줍니다. 파일을 다시 올리거나 객체를 되돌려 놓으세요.',
@@ -213,6 +217,10 @@ export const koreanClusterHealthTexts: ClusterHealthTexts = {
     oneDisk: ({ databases }) => [
       `디스크 하나를 잃으면 ${databases} 데이터베이스에서 이미 확인된 쓰기가 사라질 수 있습니다.`,
       '디스크 둘에 쓰려면 다중 리더는 노드 셋에 같은 `--region`, 리더 없는 복제는 `w=2`, 단일 리더는 `ack=semi-sync&followers=1` 설정이 필요합니다.',
+    ],
+    notFoundEqual: () => [
+      '최근 사흘 동안 모든 복제본을 비교한 검사가 없습니다.',
+      '`tercet check` 명령이 무엇을 비교하지 못했는지 알려 줍니다.',
     ],
     writesRefused: ({ databases }) => [
       `최근 15분 사이에 검증 함수나 용량 한도가 ${databases} 데이터베이스의 쓰기를 거부했습니다.`,

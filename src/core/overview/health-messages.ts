@@ -93,6 +93,10 @@ const causes: Readonly<Record<HealthProblemCause, (values: MessageValues) => rea
       `The disk damaged data on ${nodes}.`,
       'Other replicas, if there are any, repair it within seconds. If it lasts, restore the documents that the log names from a backup.',
     ],
+    replicasDiffer: ({ databases, nodes }) => [
+      `The replicas of ${databases} differ, with odd copies on ${nodes}.`,
+      '`tercet check` names the documents, and `tercet check --repair` replaces the odd copies.',
+    ],
     bucketDamaged: ({ nodes }) => [
       `Reads on ${nodes} have met missing or changed objects in the bucket.`,
       '`tercet attachments check` names the documents. Upload their files again, or put the objects back.',
@@ -217,6 +221,10 @@ const causes: Readonly<Record<HealthProblemCause, (values: MessageValues) => rea
     oneDisk: ({ databases }) => [
       `One lost disk can take acknowledged writes of ${databases} with it.`,
       'For a second disk, multi-leader needs the same `--region` on three nodes, leaderless `w=2`, and single-leader `ack=semi-sync&followers=1`.',
+    ],
+    notFoundEqual: () => [
+      'No check of the last three days has compared all replicas.',
+      '`tercet check` says what it has to leave out.',
     ],
     writesRefused: ({ databases }) => [
       `Writes to ${databases} were refused in the last 15 minutes, by a validation function or the quota.`,

@@ -70,6 +70,9 @@ const lastPoint = (overdue: boolean, damaged = false) => ({
     backups: [{ target: '/backups', age_ms: 900_000, complete: true, overdue, verified: { age_ms: 5, damaged } }],
   },
 });
+const checked = (ageMs: number, differing = { databases: 0, names: [] as readonly string[] }) => ({
+  health: { check: { has_run: true, equal_age_ms: ageMs, differing, nodes: ['n3'] } },
+});
 const failing = (check: string) => ({ health: { not_ready: { [check]: 'it waits' } } });
 const onDisks = (disks: number) => ({
   health: { acknowledging_disks: [{ ...carts, strategy: 'multi-leader', disks } as const] },
@@ -221,6 +224,14 @@ const table: readonly (readonly [
   ['oldSecretAccepted', 'warn', { all: secrets('a', 'b'), n1: secrets('b') }, 'still counts on n2, n3'],
   ['notReady', 'warn', { n3: failing('peers') }, 'n3 is not ready for a load balancer: it waits.'],
   ['notReady', 'warn', { n3: failing('leader') }, 'n3 is not ready'],
+  [
+    'replicasDiffer',
+    'warn',
+    { all: checked(5, carts) },
+    'The replicas of carts and 899 more differ, with odd copies on n3.',
+  ],
+  ['well', 'good', { all: checked(86_400_000) }, writes],
+  ['notFoundEqual', 'good', { all: checked(4 * 86_400_000) }, 'No check of the last three days'],
   ['backupDamaged', 'warn', { all: lastPoint(false, true) }, 'in /backups was found damaged at T-5.'],
   ['quarantine', 'warn', { n3: { health: { quarantined: carts } } }, '_quarantine` on n3.'],
   ['quotaReached', 'warn', { n1: { health: { full: carts } } }, 'refuses writes. Databases with room take writes.'],

@@ -12,6 +12,7 @@ import type {
   ClusterOverview,
   ClusterOverviewNode,
   LastBackupPoint,
+  LastReplicaCheck,
   NodeHealth,
   NodeStatusReport,
 } from './overview.ts';
@@ -107,10 +108,21 @@ export function unmetAckRequirements(state: ObservedClusterState): readonly AckR
   });
 }
 
-/** A node that lags would show older points, so they come from the one that knows most. */
-export function lastBackupPointsOf({ answering, view }: ObservedClusterState): readonly LastBackupPoint[] {
+export function lastBackupPointsOf(state: ObservedClusterState): readonly LastBackupPoint[] {
+  return bestInformedHealthOf(state)?.backups ?? [];
+}
+
+/** Undefined also in a cluster that has only one node with documents, unless a check has found damage there. */
+export function lastReplicaCheckOf(state: ObservedClusterState): LastReplicaCheck | undefined {
+  const check = bestInformedHealthOf(state)?.check;
+  const hasReplicas = state.view.nodes.filter(({ kind }) => kind !== 'witness').length > 1;
+  return hasReplicas || check?.differing.databases ? check : undefined;
+}
+
+/** A node that lags would show an older record, so records come from the one that knows most. */
+function bestInformedHealthOf({ answering, view }: ObservedClusterState): NodeHealth | undefined {
   const reporting = answering.filter(({ health }) => health);
-  return (reporting.find(({ cluster }) => cluster === view) ?? reporting[0])?.health?.backups ?? [];
+  return (reporting.find(({ cluster }) => cluster === view) ?? reporting[0])?.health;
 }
 
 export function nodeNamesOf(nodes: readonly { readonly name: string }[]): readonly string[] {

@@ -90,6 +90,18 @@ export interface NodeHealth {
   /** The other databases in which a validation function or the quota has refused a write here within a quarter of an hour. */
   readonly refusing?: DatabaseCountAndNames;
   readonly acknowledging_disks?: readonly DatabasesWithSameDiskCount[];
+  readonly check?: LastReplicaCheck;
+}
+
+/** What the cluster has recorded of the comparisons of its replicas. */
+export interface LastReplicaCheck {
+  /** Whether a run over all databases has ended. */
+  readonly has_run: boolean;
+  /** Absent: no run has found all replicas equal. */
+  readonly equal_age_ms?: number | undefined;
+  readonly differing: DatabaseCountAndNames;
+  /** The nodes with an odd copy. */
+  readonly nodes: readonly string[];
 }
 
 /** So many disks at least have a write to these databases when the reporting node acknowledges it. */

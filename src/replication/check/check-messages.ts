@@ -1,7 +1,7 @@
 /** The requests by which the node that coordinates a comparison asks each replica, and their responses. */
 
+import type { InspectedCopy, InspectedLeaf } from '../../core/check/odd-copies.ts';
 import type { DocumentDigest, LeafDigest } from '../../core/check/replica-digests.ts';
-import type { InspectedCopy, InspectedLeaf } from '../../core/check/verdict.ts';
 import type { HlcStamp } from '../../core/document/hlc-stamp.ts';
 import type { DocumentDigestPage } from '../../storage/database/repair/leaf-digests.ts';
 import { type DecodedValueOf, json } from '../peers/json-shapes.ts';

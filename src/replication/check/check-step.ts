@@ -2,13 +2,13 @@
  * Compares the next part of one database between its replicas, at the node that coordinates. A step keeps nothing afterwards, so any node
  * can take the next one.
  *
- *     digests of ranges ─► lists of the ranges that differ ─► suspect ids ─► three readings of each (core/check/verdict.ts)
+ *     digests of ranges ─► lists of the ranges that differ ─► suspect ids ─► three readings of each (core/check/odd-copies.ts)
  */
 
 import { compareDocumentIds } from '../../core/check/id-order.ts';
+import { type InspectedCopy, judgeDocumentCopies } from '../../core/check/odd-copies.ts';
 import type { CheckedReplica, DocumentDifference } from '../../core/check/repair-plan.ts';
 import { areDigestsEqual, findSuspectIds } from '../../core/check/replica-digests.ts';
-import { type InspectedCopy, judgeDocumentCopies } from '../../core/check/verdict.ts';
 import { TercetError } from '../../core/errors/errors.ts';
 import type { CheckStep } from '../services/replica-check.ts';
 import type { AskReplica } from './check-messages.ts';
@@ -100,9 +100,9 @@ export class CheckStepRunner {
         const readings = [first.get(node)![at]!, second.get(node)![at]!, third.get(node)![at]!] as const;
         return { node, group: this.#replicas.get(node)!.group, readings };
       });
-      const verdict = judgeDocumentCopies(replicas, { hasCaughtUp });
+      const found = judgeDocumentCopies(replicas, { hasCaughtUp });
       // A replica that was left out might have changed the vote.
-      return verdict === undefined ? [] : { id, odd: verdict.odd, right: this.#gaps.length > 0 ? [] : verdict.right };
+      return found === undefined ? [] : { id, odd: found.odd, right: this.#gaps.length > 0 ? [] : found.right };
     });
   }
 

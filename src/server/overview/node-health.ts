@@ -8,6 +8,7 @@ import type {
   DatabaseCountAndNames,
   DatabasesWithSameDiskCount,
   DatabasesWithSameOwnerNodes,
+  LastReplicaCheck,
   NodeHealth,
   WriteAckRequirement,
 } from '../../core/overview/overview.ts';
@@ -20,6 +21,7 @@ import type { NodeServices } from '../../replication/services/node-services.ts';
 import { refusalsKeptMs } from '../../storage/database/admission/refusal-log.ts';
 import { isBackupPointOverdue, readBackupTargetsIfReadable } from '../../storage/database/backup-targets.ts';
 import type { DatabaseGroup } from '../../storage/database/census.ts';
+import { readCheckRecord } from '../../storage/database/check-record.ts';
 import { listUnfinishedRestores } from '../../storage/database/unfinished-restores.ts';
 
 const diskMsMax = 100;
@@ -70,6 +72,7 @@ export function createNodeHealthReader({ clock, services, transport }: NodeHealt
       ...incompleteIn(services, unfinishedRestores),
       ...backupsOf(services, clock.now()),
       ...refusingIn(services, full),
+      check: lastCheckOf(services, clock.now()),
       acknowledging_disks: acknowledgingDisksAt(services),
       counted_at: new Date(clock.now()).toISOString(),
     };
@@ -146,14 +149,27 @@ function switchesOf({ databases, switches }: NodeServices): Pick<NodeHealth, 'sw
   return rows.length === 0 ? {} : { switches: rows };
 }
 
+function lastCheckOf({ databases }: NodeServices, now: number): LastReplicaCheck {
+  const { checked_at: checkedAt, differing, equal_at: equalAt } = readCheckRecord(databases);
+  return {
+    has_run: checkedAt !== undefined,
+    equal_age_ms: equalAt === undefined ? undefined : ageMsOf(equalAt, now),
+    differing: withDatabases(noDatabases, differing.map(({ database }) => database).sort()),
+    nodes: [...new Set(differing.flatMap(({ nodes }) => nodes))].sort(),
+  };
+}
+
+function ageMsOf(time: string, now: number): number {
+  return Math.max(0, Math.round(now - Date.parse(time)));
+}
+
 function backupsOf({ databases }: NodeServices, now: number): Pick<NodeHealth, 'backups'> {
-  const ageOf = (time: string) => Math.max(0, Math.round(now - Date.parse(time)));
   const backups = readBackupTargetsIfReadable(databases).map((point) => ({
     target: point.target,
-    age_ms: ageOf(point.made_at),
+    age_ms: ageMsOf(point.made_at, now),
     complete: point.complete,
     overdue: isBackupPointOverdue(point, now),
-    verified: point.verified && { age_ms: ageOf(point.verified.at), damaged: point.verified.damaged },
+    verified: point.verified && { age_ms: ageMsOf(point.verified.at, now), damaged: point.verified.damaged },
   }));
   return backups.length === 0 ? {} : { backups };
 }

@@ -1,5 +1,6 @@
 /** Gives the comparison of replicas each strategy's way to catch up and to fetch a database, and adds the daily check to a node. */
 
+import type { ReplicationStrategyName } from '../../core/config/strategies.ts';
 import type { NodeLifecycle } from '../../core/runtime/lifecycle.ts';
 import { DailyReplicaCheck } from '../../replication/check/daily-check.ts';
 import { ReplicaChecker, type ReplicaCheckerContext } from '../../replication/check/replica-checker.ts';
@@ -21,26 +22,26 @@ interface ReplicaCheckParts extends Omit<ReplicaCheckerContext, 'catchUp' | 'cat
 export function addReplicaCheck(parts: NodeLifecycle, context: ReplicaCheckParts): ReplicaChecker {
   const { cluster, clusterLog, copyProgress, databases, leaderless, region, self, strategies } = context;
   const peers = () => copyProgress.replicaNodesExcept(self);
-  const catchUpCatalog = async () => (await strategies['single-leader'].catchUp([])).length === 0;
-  const catchUp = async (database: string, from: readonly string[]) => {
-    const withEach = async (fetch: (peer: string, names: string[]) => Promise<readonly string[] | undefined>) =>
-      (await Promise.all(from.map((peer) => fetch(peer, [database])))).every((left) => left?.length === 0);
-    switch (databases.replication(database).strategy) {
-      case 'single-leader':
-        return catchUpCatalog();
-      case 'multi-leader':
-        // The leader of a region copies for all its members.
-        return (
-          (await withEach((...call) => copyProgress.catchUpWith(...call))) && (await region.catchUp()).length === 0
-        );
-      case 'leaderless':
-        return withEach((...call) => leaderless.catchUpWith(...call));
-    }
+  const catchUpCatalog = () => isNothingLeft([strategies['single-leader'].catchUp([])]);
+  const catchUps: Record<ReplicationStrategyName, (names: string[], from: readonly string[]) => Promise<boolean>> = {
+    'single-leader': catchUpCatalog,
+    // The leader of a region copies for all its members.
+    'multi-leader': async (names, from) =>
+      (await isNothingLeft(from.map((peer) => copyProgress.catchUpWith(peer, names)))) &&
+      isNothingLeft([region.catchUp()]),
+    leaderless: (names, from) => isNothingLeft(from.map((peer) => leaderless.catchUpWith(peer, names))),
   };
+  const catchUp = (name: string, from: readonly string[]) =>
+    catchUps[databases.replication(name).strategy]([name], from);
   const refetch = (database: string, from: string) =>
     (databases.replication(database).region === undefined ? clusterLog : region).refetch(database, from);
   const checker = parts.add(new ReplicaChecker({ ...context, peers, catchUp, catchUpCatalog, refetch }));
   const isInCharge = () => cluster.status().leader === self && peers().length > 0;
   parts.add(new DailyReplicaCheck({ ...context, checker, isInCharge }));
   return checker;
+}
+
+/** @param catchUps each resolves with what may still be missing, or with undefined if its peer is silent */
+async function isNothingLeft(catchUps: readonly Promise<readonly string[] | undefined>[]): Promise<boolean> {
+  return (await Promise.all(catchUps)).every((left) => left?.length === 0);
 }

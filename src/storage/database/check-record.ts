@@ -34,7 +34,7 @@ export interface CheckRecord {
 }
 
 /** Each is a row in every status. */
-export const differingDatabasesMax = 100;
+const differingDatabasesMax = 100;
 
 /** A difference stays on the record until a complete run over its database finds none. */
 export function addOutcomeToCheckRecord(record: CheckRecord, outcome: CheckOutcome, nowMs: number): CheckRecord {

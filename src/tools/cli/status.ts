@@ -5,6 +5,7 @@ import { englishClusterHealthTexts } from '../../core/overview/health-messages.t
 import { summarizeClusterHealth } from '../../core/overview/health-summary.ts';
 import {
   lastBackupPointsOf,
+  lastReplicaCheckOf,
   type ObservedClusterState,
   observedClusterStateOf,
 } from '../../core/overview/observed-cluster-state.ts';
@@ -75,7 +76,8 @@ function formatHealthSummary(overview: ClusterOverview): string {
 
 function formatFacts(overview: ClusterOverview): string {
   const state = observedClusterStateOf(overview);
-  const paragraphs = state === undefined ? [] : [acknowledgingDiskLines(state), backupPointLines(state)];
+  const paragraphs =
+    state === undefined ? [] : [acknowledgingDiskLines(state), [...checkLines(state), ...backupPointLines(state)]];
   return paragraphs.map((lines) => (lines.length === 0 ? '' : `\n${lines.join('\n')}\n`)).join('');
 }
 
@@ -86,6 +88,14 @@ function acknowledgingDiskLines(state: ObservedClusterState): readonly string[] 
     const where = nodes.length < reporting.length ? `, through ${nodes.join(', ')}` : '';
     return `An acknowledged write is on ${formatCountWithNoun(disks, 'disk')}: ${names} (${strategy}${where}).`;
   });
+}
+
+function checkLines(state: ObservedClusterState): readonly string[] {
+  const check = lastReplicaCheckOf(state);
+  if (check === undefined) return [];
+  if (check.equal_age_ms === undefined)
+    return ['No check has found all replicas equal yet. "tercet check" compares them now.'];
+  return [`All replicas were last found equal ${formatAge(check.equal_age_ms, 'en')}.`];
 }
 
 function backupPointLines(state: ObservedClusterState): readonly string[] {

@@ -5,6 +5,7 @@
  *     digests of ranges ─► lists of the ranges that differ ─► three readings of the suspects ─► verdict ─► repair
  */
 
+import { type InspectedCopy, judgeDocumentCopies } from '../../../../src/core/check/odd-copies.ts';
 import { planRepairs } from '../../../../src/core/check/repair-plan.ts';
 import {
   areDigestsEqual,
@@ -13,7 +14,6 @@ import {
   digestOfLeafContent,
   findSuspectIds,
 } from '../../../../src/core/check/replica-digests.ts';
-import { type InspectedCopy, judgeDocumentCopies } from '../../../../src/core/check/verdict.ts';
 import { digest128 } from '../../../digest.ts';
 import type { Callback } from '../../../world.ts';
 import { namesOf } from '../../engine/stage.ts';

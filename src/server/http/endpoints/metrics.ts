@@ -19,6 +19,7 @@ import {
   isBackupPointOverdue,
   readBackupTargetsIfReadable,
 } from '../../../storage/database/backup-targets.ts';
+import { readCheckRecord } from '../../../storage/database/check-record.ts';
 import type { Databases } from '../../../storage/database/databases.ts';
 import type { AckSettings } from '../../../storage/database/model.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
@@ -172,6 +173,7 @@ function timestampMetrics({ services, shared }: HttpExchange): MetricFamily[] {
   const date = (name: string, help: string, atMs: number | undefined) =>
     atMs === undefined ? [] : [gauge(name, help, { value: Math.floor(atMs / 1_000) })];
   const targets = readBackupTargetsIfReadable(services.databases);
+  const { equal_at: equalAt } = readCheckRecord(services.databases);
   const completeAtMs = targets.flatMap(({ complete_at: at }) => (at === undefined ? [] : Date.parse(at)));
   if (shared.counters.backupAtMs !== undefined) completeAtMs.push(shared.counters.backupAtMs);
   return [
@@ -180,6 +182,11 @@ function timestampMetrics({ services, shared }: HttpExchange): MetricFamily[] {
       'last_backup_timestamp_seconds',
       'Moment of the last whole backup of all databases that was taken at this process, or of the last point that lacks nothing.',
       completeAtMs.length === 0 ? undefined : Math.max(...completeAtMs),
+    ),
+    ...date(
+      'replicas_equal_timestamp_seconds',
+      'End of the last check that compared all replicas of all databases, and found them equal.',
+      equalAt === undefined ? undefined : Date.parse(equalAt),
     ),
     ...date(
       'certificate_expiry_timestamp_seconds',

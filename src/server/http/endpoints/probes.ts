@@ -133,6 +133,7 @@ function regionOf(services: NodeServices): { readonly region?: string } {
   if (region === undefined || status === undefined) return {};
   const { leader, region: name } = region.regionStatus();
   if (leader !== undefined) return { region: status.isCatchingUp ? catchingUpWith(`${name}`) : 'ok' };
+  if (!services.databases.census.groups().some(({ profile }) => profile.isOfRegion)) return { region: 'ok' };
   const cause = explainLostQuorum(services, region.leadership);
   return { region: `no leader is known in ${name}${cause === undefined ? '' : `. ${cause}`}` };
 }

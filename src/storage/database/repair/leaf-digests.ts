@@ -4,8 +4,8 @@
  */
 
 import { createHash } from 'node:crypto';
+import type { InspectedCopy, InspectedLeaf } from '../../../core/check/odd-copies.ts';
 import { type DocumentDigest, digestOfLeafContent, type LeafDigest } from '../../../core/check/replica-digests.ts';
-import type { InspectedCopy, InspectedLeaf } from '../../../core/check/verdict.ts';
 import { deriveRevisionId, type RevisionId } from '../../../core/document/graph/revision.ts';
 import { findRevisionGraphNode, type RevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
@@ -28,7 +28,7 @@ import {
 import { purgeCovers } from '../writing/purge-fence.ts';
 
 /** The ids above `after`, up to and including `through`. Without one of them, the range is open at that end. */
-export interface DocumentIdRange {
+interface IdRangeOfPage {
   readonly after?: string | undefined;
   readonly through?: string | undefined;
 }
@@ -72,7 +72,7 @@ export class LeafDigestReader {
   }
 
   /** @param headsMax the page ends after the work for so many small documents */
-  async page({ after, through }: DocumentIdRange, headsMax: number): Promise<DocumentDigestPage> {
+  async page({ after, through }: IdRangeOfPage, headsMax: number): Promise<DocumentDigestPage> {
     const { keys, store } = this.#records;
     const behind = (id: string | undefined) =>
       id === undefined ? undefined : successorKey(keys.ofText(databaseKeyKinds.head, id));

@@ -1,7 +1,7 @@
 /** The sentences of `tercet check`. */
 
+import type { CopyFault } from '../../../core/check/odd-copies.ts';
 import type { DocumentDifference } from '../../../core/check/repair-plan.ts';
-import type { CopyFault } from '../../../core/check/verdict.ts';
 import type { CheckRunResult } from '../../../replication/check/check-run.ts';
 import { formatCountWithNoun, formatNameList } from '../../reporting/counts.ts';
 
@@ -17,8 +17,8 @@ const faultTexts: Readonly<Record<CopyFault, (revision: string) => string>> = {
 /** The id is quoted, because it may have line breaks or a terminal's control characters. */
 export function formatDocumentDifference(database: string, { id, odd, right }: DocumentDifference): string {
   const faults = odd.map(({ fault, node, revision }) => `${node} ${faultTexts[fault](revision)}`);
-  const verdict = right.length > 0 ? `Right: ${right.join(', ')}.` : 'Which copy is right is not known.';
-  return `${database} ${JSON.stringify(id)}: ${faults.join('; ')}. ${verdict}`;
+  const sources = right.length > 0 ? `Right: ${right.join(', ')}.` : 'Which copy is right is not known.';
+  return `${database} ${JSON.stringify(id)}: ${faults.join('; ')}. ${sources}`;
 }
 
 interface CheckSummary extends CheckRunResult {
@@ -36,10 +36,10 @@ export function formatCheckSummary(summary: CheckSummary): string {
     summary.gaps,
     ([gap, names]) => `Not compared in ${formatNameList([...names].sort())}: ${gap}`,
   );
-  return [...gaps, verdictOf(summary)].join('\n');
+  return [...gaps, conclusionOf(summary)].join('\n');
 }
 
-function verdictOf({ complete, databases, differing, documents, hasRepaired, replicasMax }: CheckSummary): string {
+function conclusionOf({ complete, databases, differing, documents, hasRepaired, replicasMax }: CheckSummary): string {
   const extent = `${formatCountWithNoun(documents, 'document')} in ${formatCountWithNoun(databases, 'database')}`;
   if (differing.length === 0) {
     if (!complete) return `No difference was found among ${extent}, but not every replica was compared.`;

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../simulation/random.ts';
 import { sizeOfRun } from '../../../test/runner/cases.ts';
 import { compareDocumentIds } from './id-order.ts';
+import { type InspectedCopy, judgeDocumentCopies, type ReplicaReadings } from './odd-copies.ts';
 import { planRepairs } from './repair-plan.ts';
-import { type InspectedCopy, judgeDocumentCopies, type ReplicaReadings } from './verdict.ts';
 
 /** One document on three replicas. People write, delete and merge at any of them, and revisions travel at any time. */
 class Replicas {
@@ -113,8 +113,8 @@ describe('the verdict about the copies of a document that people write', () => {
       replicas.catchUp(true);
       replicas.stuck = 2;
       replicas.write(0, replicas.leavesAt(0).slice(0, seed % 2));
-      const verdict = judge(replicas.read({ isQuiet: true }));
-      expect(verdict?.right, `seed ${seed}`).toEqual(['n0', 'n1']);
+      const found = judge(replicas.read({ isQuiet: true }));
+      expect(found?.right, `seed ${seed}`).toEqual(['n0', 'n1']);
     }
   });
 
@@ -123,8 +123,8 @@ describe('the verdict about the copies of a document that people write', () => {
       const replicas = replicasWithHistory(seed);
       replicas.catchUp(true);
       for (const revision of replicas.leavesAt(1)) replicas.changed.add(`1 ${revision}`);
-      const verdict = judge(replicas.read());
-      return verdict?.right.length ? verdict.odd.map(({ fault, node }) => `${node} ${fault}`) : [];
+      const found = judge(replicas.read());
+      return found?.right.length ? found.odd.map(({ fault, node }) => `${node} ${fault}`) : [];
     });
     expect(new Set(named)).toEqual(new Set(['n1 changed']));
   });

@@ -51,7 +51,7 @@ export interface OddLeaf {
   readonly fault: CopyFault;
 }
 
-export interface DocumentVerdict {
+export interface OddCopies {
   readonly odd: readonly OddLeaf[];
   /** The nodes whose copy is right. Empty when the evidence does not tell. */
   readonly right: readonly string[];
@@ -77,7 +77,7 @@ interface Finding {
 export function judgeDocumentCopies(
   replicas: readonly ReplicaReadings[],
   { hasCaughtUp }: { readonly hasCaughtUp: boolean },
-): DocumentVerdict | undefined {
+): OddCopies | undefined {
   const revisions = new Set(replicas.flatMap(({ readings }) => readings[0].leaves.map(({ revision }) => revision)));
   const all = [...revisions].map((revision) => disputeOf(revision, replicas));
   const disputed = all.filter(({ holders, lacking }) => hasCaughtUp && holders.size > 0 && lacking.length > 0);
