@@ -51,6 +51,22 @@ it.each([
   expect([device.user, await idsIn(remote)]).toEqual(['test:ann', await idsIn(notes)]);
 });
 
+it.each([
+  ['a cookie', {}, true],
+  ['a password', { credentials: { name: 'cleo', password: 'a long password' } }, false],
+])('after a 401 for %s, a device tries again only if that cannot lock its person out', async (_, options, retries) => {
+  const remote = await created();
+  const { device, line, notes } = lone.phone(remote.name, options);
+  await device.signIn('cleo', 'a long password');
+  await notes.synced();
+  line.fetch = async () => Response.json({ error: 'unauthorized', reason: 'who?' }, { status: 401 });
+  await notes.put({ _id: 'a' });
+  await expect.poll(() => notes.sync.state).toBe('signed-out');
+  line.fetch = lone.fetch;
+  if (retries) await expect.poll(() => idsIn(remote)).toEqual(['a']);
+  else await expect(notes.sent({ deadlineMs: 300 })).rejects.toMatchObject({ status: 401 });
+});
+
 it('the list of shared databases goes on by itself', async () => {
   const name = await connect(lone.node, { token: () => tokenFor('dora') }).newDatabase('list');
   let given: string | undefined;

@@ -38,7 +38,8 @@ export type SyncScheduleEvent =
       readonly kind: 'ended';
       readonly failure?: SyncFailure | undefined;
       readonly hasProgressed?: boolean;
-      readonly hasToken?: boolean;
+      /** Whether `signed-out` may pass by itself. */
+      readonly retriesLogin?: boolean;
     }
   /** The pause is over, the network is back, or the person has signed in. */
   | { readonly kind: 'wake' };
@@ -61,9 +62,8 @@ export function syncBackOffMs(failures: number, extraMsMax = 0): number {
 
 export function stepSyncSchedule(before: SyncSchedule, event: SyncScheduleEvent): SyncScheduleStep {
   const schedule = applyEvent(before, event);
-  // Wrong credentials are not tried again by themselves: the node would lock the person out. A provider may have a token again later.
   const isRetryable =
-    event.kind === 'ended' && event.failure && (event.hasToken || event.failure.state !== 'signed-out');
+    event.kind === 'ended' && event.failure && (event.retriesLogin || event.failure.state !== 'signed-out');
   const wakeAfterMs = isRetryable ? syncBackOffMs(schedule.failures - 1) : undefined;
   const start = nextWork(schedule);
   if (start === undefined) return { schedule, wakeAfterMs };

@@ -218,9 +218,8 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
       } catch (error) {
         if (this.#signal.aborted) break;
         onFault(error);
-        // Wrong credentials are not tried again by themselves: the node would lock the person out. A provider may have a token again later.
-        const lacksToken = nodes.hasToken && hasHttpStatus(error, 401);
-        outcome = isPermanentRequestError(error) && !isNodeFailure(error) && !lacksToken ? 'refused' : 'failed';
+        const awaitsLogin = nodes.retriesLogin && hasHttpStatus(error, 401);
+        outcome = isPermanentRequestError(error) && !isNodeFailure(error) && !awaitsLogin ? 'refused' : 'failed';
       }
       this.#hasFetched = true;
       this.notify();

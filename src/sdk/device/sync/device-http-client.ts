@@ -101,6 +101,17 @@ export class DeviceHttpClient {
     return Boolean(this.#options.token);
   }
 
+  /**
+   * Whether a 401 may pass by itself: a provider has a token again, or a rebuilt cluster has the account of the cookie again. A
+   * password is not tried again, because the node would lock the person out.
+   */
+  get retriesLogin(): boolean {
+    const { credentials, headers } = this.#options;
+    const sendsPassword =
+      credentials?.name === this.user || /^basic /i.test(new Headers(headers).get('authorization') ?? '');
+    return this.user !== undefined && (this.hasToken || !sendsPassword);
+  }
+
   /** Calls back when the database may have changed at the present node. The signal or the returned function stops that. */
   listen(
     subscription: ChangeSubscription,

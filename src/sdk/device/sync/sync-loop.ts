@@ -162,7 +162,7 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
       kind: 'ended',
       failure,
       hasProgressed: reached === 'progress',
-      hasToken: nodes.hasToken && nodes.user !== undefined,
+      retriesLogin: nodes.retriesLogin,
     });
   }
 
