@@ -12,6 +12,7 @@ import { runBackupCommand } from '../../src/tools/cli/backup.ts';
 import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
 import { admin, collect, upTo } from '../client/scene.ts';
 import { idsIn } from './lone-node.ts';
+import { newcomer, PeopleWorld } from './people-world.ts';
 import { type Note, patch } from './world.ts';
 
 it('gives a restored node the edits and deletions that it has lost, also after the tab was closed', async () => {
@@ -141,7 +142,7 @@ describe('shared databases that a person got after the copy was made', () => {
         expect(await runRestoreCommand(fileAndNode())).toBe(0);
       }
       // The log grows beyond the place at which the device saw it.
-      if (kind !== 'stopped directory') for (const at of upTo(30)) await root.createDatabase(`other${at}`);
+      for (const at of upTo(30)) await root.createDatabase(`other${at}`);
       tab = openDevice('http://localhost', { ...as('ben'), storage });
       await expect.poll(rights).toEqual({ [joined]: 'none', [made]: 'none' });
       await expect.poll(() => refusedIn(joined)).toEqual(['later lost', 'old lost']);
@@ -160,7 +161,7 @@ describe('shared databases that a person got after the copy was made', () => {
       await Promise.all([his.synced(), ours.synced()]);
       await tab.close();
       await hers.setRight('test:ben', 'none');
-      await root.deleteDatabase(made);
+      await connect('http://localhost', as('ben')).deleteDatabase(made);
       await node.close();
       node = await start(kind === 'backup' ? join(directory, 'new') : copy);
       tab = openDevice('http://localhost', { ...as('ben'), storage });
@@ -168,4 +169,63 @@ describe('shared databases that a person got after the copy was made', () => {
       for (const name of [joined, made]) expect([await idsIn(tab.database(name)), refusedIn(name)]).toEqual([[], []]);
     },
   );
+});
+
+describe('a shared database that a server admin deletes', () => {
+  const world = new PeopleWorld([undefined, undefined, undefined]);
+
+  /** Ben's device has the one document of the database, and is offline. */
+  async function shared() {
+    const ben = await world.phone();
+    const { host, name, notes } = await world.hosted('single-leader', ben.subject);
+    await notes.put({ _id: 'milk' });
+    const [lists, his] = [ben.follow(), ben.device.database(name)];
+    await lists.shows({ [name]: 'write' });
+    await expect.poll(() => idsIn(his)).toEqual(['milk']);
+    ben.goOffline();
+    const comesBackTo = async (rights: object, refused: readonly string[]) => {
+      ben.goOnline();
+      await lists.shows(rights);
+      await expect.poll(() => his.sync.refused.map(({ error, id }) => `${id} ${error}`)).toEqual(refused);
+      expect(await idsIn(his)).toEqual([]);
+    };
+    const createAgain = () => host.newDatabase('single-leader', name.split('-').at(-1));
+    return { ben, comesBackTo, createAgain, his, host, name, notes };
+  }
+
+  it.each(['is missing', 'is back without him'])("stays on its people's devices while it %s", async (state) => {
+    const { ben, comesBackTo, createAgain, his, name, notes } = await shared();
+    await world.root.deleteDatabase(name);
+    if (state !== 'is missing') await createAgain();
+    await comesBackTo({ [name]: 'none' }, ['milk lost']);
+    await createAgain();
+    await ben.device.join((await notes.invite()).code);
+    await his.retry(his.sync.refused[0]!);
+    await expect.poll(() => idsIn(notes)).toEqual(['milk']);
+
+    await notes.setRight(ben.name, 'none');
+    await comesBackTo({}, []);
+  });
+
+  it('leaves the device of a person who was removed before', async () => {
+    const { ben, comesBackTo, name, notes } = await shared();
+    await notes.setRight(ben.name, 'none');
+    await world.root.deleteDatabase(name);
+    await comesBackTo({}, []);
+  });
+
+  it('leaves the devices when it comes back, and a manager deletes it', async () => {
+    const { comesBackTo, createAgain, host, name } = await shared();
+    await world.root.deleteDatabase(name);
+    await createAgain();
+    await host.deleteDatabase(name);
+    await comesBackTo({}, []);
+  });
+
+  it('tells a stranger nothing', async () => {
+    const { name } = await shared();
+    await world.root.deleteDatabase(name);
+    const { device } = await world.phone(newcomer());
+    expect(await (await device.request(`/_shared?missing=${name}`)).json()).not.toHaveProperty('deleted_by_admin');
+  });
 });

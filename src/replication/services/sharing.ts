@@ -94,6 +94,15 @@ export interface DatabaseSharingServices {
   isMadeBy(database: string, person: SharingPrincipal): boolean;
   /** The shared databases that name the person or one of the person's roles. Reads no other database. */
   databasesOf(person: UserNameAndRoles): readonly SharedDatabaseListEntry[];
+  /**
+   * Whether a database that the person's list lacks was deleted by a server admin while the person took part.
+   * @param seenCommit the place in the cluster's log of the device's last list
+   */
+  wasDeletedByAdmin(database: string, person: UserNameAndRoles, seenCommit: number): boolean;
+  /** The name of this run of a node without peers, which a device sends back with its next request for a list. */
+  presentRun(): Promise<string | undefined>;
+  /** Whether the data directory was put back to a time before that run. */
+  isRunLost(run: string): boolean;
   /** False while this node cannot read the rights of some database, so that lists may lack it. */
   readonly knowsAll: boolean;
   /** Calls back when the person's databases, their titles or the templates have changed. The returned function stops that. */

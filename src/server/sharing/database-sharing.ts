@@ -1,6 +1,7 @@
 /** The service for databases that users share. HTTP handlers and write checks ask it for templates, people, limits. */
 
 import { TercetError } from '../../core/errors/errors.ts';
+import type { RandomSource } from '../../core/runtime/ports.ts';
 import type { DocumentAccessHooks } from '../../replication/services/node-services.ts';
 import type {
   DatabaseSharingServices,
@@ -13,12 +14,14 @@ import type { DatabaseTemplateValidationFunction } from '../../storage/database/
 import type { Database } from '../../storage/database/database.ts';
 import { templatesDatabaseName } from '../../storage/database/databases.ts';
 import { grantedDatabaseRight } from '../access/database-security.ts';
+import { findAdminDeletion } from './admin-deletions.ts';
 import {
   accountDeletionRevisionOf,
   DeletedAccountCleanup,
   type DeletedAccountCleanupContext,
 } from './deleted-account-cleanup.ts';
 import { LeaderSideSharingCommands, type LeaderSideSharingCommandsContext } from './leader-sharing-commands.ts';
+import { isNodeRunLost, NodeRuns } from './node-runs.ts';
 import { readDatabasesReplacedByRestore } from './restore-replacements.ts';
 import { listOpenDbInvitations } from './rights.ts';
 import { SharedDatabaseIndex } from './shared-database-index.ts';
@@ -39,7 +42,7 @@ import { sharedDatabaseTitleOf } from './titles.ts';
 export type DatabaseSharingContext = Omit<
   LeaderSideSharingCommandsContext & DeletedAccountCleanupContext,
   'changes' | 'index' | 'isDeleted' | 'templates'
-> & { readonly isOfUser: (database: string) => boolean };
+> & { readonly isOfUser: (database: string) => boolean; readonly random: RandomSource };
 
 export class DatabaseSharing implements DatabaseSharingServices {
   readonly changes: LeaderSideSharingCommands;
@@ -48,6 +51,7 @@ export class DatabaseSharing implements DatabaseSharingServices {
   readonly #context: DatabaseSharingContext;
   readonly #index: SharedDatabaseIndex;
   readonly #templates: DatabaseTemplateCache;
+  readonly #runs: NodeRuns;
   readonly #watchers = new Set<() => void>();
 
   constructor(context: DatabaseSharingContext) {
@@ -56,6 +60,7 @@ export class DatabaseSharing implements DatabaseSharingServices {
     this.#context = context;
     this.#index = index;
     this.#templates = templates;
+    this.#runs = new NodeRuns(context.random);
     const isDeleted = (person: string) => accountDeletionRevisionOf(person, context) !== undefined;
     this.changes = new LeaderSideSharingCommands({ ...context, index, isDeleted, templates });
     this.deletedAccountCleanup = new DeletedAccountCleanup({ ...context, index, changes: this.changes });
@@ -119,6 +124,21 @@ export class DatabaseSharing implements DatabaseSharingServices {
         : [];
     });
     return [...this.#index.databasesOf(person), ...replaced].sort((a, b) => (a.name < b.name ? -1 : 1));
+  }
+
+  wasDeletedByAdmin(database: string, person: UserNameAndRoles, seenCommit: number): boolean {
+    const commit = findAdminDeletion(this.#context.databases, database, person);
+    return commit !== undefined && (this.templateOf(database) === undefined || seenCommit <= commit);
+  }
+
+  async presentRun(): Promise<string | undefined> {
+    const { cluster, databases } = this.#context;
+    const isNamed = cluster.status().members.length === 1 && databases.has(templatesDatabaseName);
+    return isNamed ? this.#runs.present(databases.get(templatesDatabaseName)) : undefined;
+  }
+
+  isRunLost(run: string): boolean {
+    return isNodeRunLost(this.#context.databases.get(templatesDatabaseName), run);
   }
 
   watch(person: SharingPrincipal, listener: () => void): () => void {

@@ -36,6 +36,7 @@ import {
 } from '../../storage/database/settings.ts';
 import { isDbLockedByRestore } from '../../storage/database/unfinished-restores.ts';
 import { effectiveDatabaseRight, listGrantedRights, requireServerAdmin } from '../access/database-security.ts';
+import { recordSharedDatabaseDeletion } from './admin-deletions.ts';
 import { type SecurityAuditAction, setSecurityAudited } from './audited-security.ts';
 import { readDatabasesReplacedByRestore } from './restore-replacements.ts';
 import {
@@ -64,7 +65,12 @@ const dayMs = 86_400_000;
 export interface LeaderSideSharingCommandsContext {
   readonly cluster: Pick<
     ClusterNode,
-    'changeSettings' | 'createDatabase' | 'deleteDatabase' | 'requireFieldRuleSupport' | 'requireResolverSupport'
+    | 'changeSettings'
+    | 'createDatabase'
+    | 'deleteDatabase'
+    | 'requireFieldRuleSupport'
+    | 'requireResolverSupport'
+    | 'status'
   > & {
     readonly log: Pick<ClusterNode['log'], 'barrier' | 'requireLeading' | 'whenApplied'>;
   };
@@ -122,8 +128,15 @@ export class LeaderSideSharingCommands implements DatabaseSharingCommands {
       const { security } = this.#find(name, by);
       if (this.#context.index.templateOf(name) === undefined) requireServerAdmin(by);
       requireManageRight(security, by);
-      await this.#context.cluster.deleteDatabase(name);
+      // A replacement keeps the database in its people's lists.
+      const isByAdmin = by.isAdmin && !readDatabasesReplacedByRestore(this.#context.databases).has(name);
+      await this.#delete(name, isByAdmin ? { security, commit: this.#context.cluster.status().commit } : undefined);
     });
+  }
+
+  async #delete(name: string, byAdmin?: Parameters<typeof recordSharedDatabaseDeletion>[2]): Promise<void> {
+    await recordSharedDatabaseDeletion(this.#context.databases, name, byAdmin);
+    await this.#context.cluster.deleteDatabase(name);
   }
 
   async invite(
@@ -201,7 +214,7 @@ export class LeaderSideSharingCommands implements DatabaseSharingCommands {
           if (!isDue() || index.templateOf(name) === undefined) return;
           const database = databases.get(name);
           const security = removeDeletedUserFromSharing(database.security(), person);
-          const drop = () => cluster.deleteDatabase(name);
+          const drop = () => this.#delete(name);
           if (security === undefined)
             await (audit?.run(drop, () => [{ action: 'database.delete', target: name }]) ?? drop());
           else if (security !== database.security())

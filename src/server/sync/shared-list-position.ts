@@ -6,7 +6,8 @@
  *     8412….5.120        the instance of `_templates`, the term, and the last committed entry of the cluster's log
  *
  * A restore creates `_templates` anew. A directory that was put back has a shorter log, or gives the same entries to a later term. Raft
- * does neither, so a change of leaders or a restart never looks like a restore.
+ * does neither, so a change of leaders or a restart never looks like a restore. A directory that was put back may also reach the same
+ * term and entry again, which sharing/node-runs.ts notices.
  */
 
 import { failure } from '../../core/errors/errors.ts';
@@ -21,16 +22,21 @@ export function formatSharedDatabasesCursor({ commit, instance, term }: ClusterL
   return `${instance}.${term}.${commit}`;
 }
 
-/** Whether the cluster has lost changes that it had at the position. @throws TercetError `bad_request` */
+/** @throws TercetError `bad_request` */
+export function parseSharedDatabasesCursor(listPosition: string): Omit<ClusterLogPositionAndEpochs, 'epochs'> {
+  const [, instance, term, commit] = /^(\w+)\.(\d+)\.(\d+)$/.exec(listPosition) ?? [];
+  if (instance === undefined) throw failure('bad_request', '`mark` must be one that `_shared` has given.');
+  return { instance, term: Number(term), commit: Number(commit) };
+}
+
+/** Whether the cluster has lost changes that it had at the position. */
 export function wasClusterRolledBack(
   { commit, epochs, instance }: ClusterLogPositionAndEpochs,
-  listPosition: string,
+  seen: ReturnType<typeof parseSharedDatabasesCursor>,
 ): boolean {
-  const [, seenInstance, term, index] = /^(\w+)\.(\d+)\.(\d+)$/.exec(listPosition) ?? [];
-  if (seenInstance === undefined) throw failure('bad_request', '`mark` must be one that `_shared` has given.');
   return (
-    seenInstance !== instance ||
-    commit < Number(index) ||
-    epochs.some((epoch) => epoch.term > Number(term) && epoch.firstIndex <= Number(index))
+    seen.instance !== instance ||
+    commit < seen.commit ||
+    epochs.some((epoch) => epoch.term > seen.term && epoch.firstIndex <= seen.commit)
   );
 }

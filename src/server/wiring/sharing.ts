@@ -7,7 +7,7 @@ import { requestParameterReaderOfJson } from '../http/input/parameter-source.ts'
 import { parseReplicationSettings, rejectUnknownReplicationSettings } from '../http/input/replication-parameters.ts';
 import { DatabaseSharing, type DatabaseSharingContext } from '../sharing/database-sharing.ts';
 
-interface Context extends Pick<DatabaseSharingContext, 'clock' | 'databases' | 'isOfUser' | 'log'> {
+interface Context extends Pick<DatabaseSharingContext, 'clock' | 'databases' | 'isOfUser' | 'log' | 'random'> {
   readonly cluster: ClusterNode;
   readonly isAdmin: (name: string) => boolean;
 }

@@ -27,6 +27,10 @@ export interface SharedDatabasesResponse {
   readonly mark?: string;
   /** The cluster has gone back behind the position of the request, so a missing database need not have been taken away. */
   readonly rewound?: true;
+  /** Goes with the position, from a node without peers. */
+  readonly run?: string;
+  /** A server admin has deleted the database that `?missing=` names, and none of its people. */
+  readonly deleted_by_admin?: true;
   readonly templates: readonly string[];
   readonly databases: readonly SharedDatabase[];
 }

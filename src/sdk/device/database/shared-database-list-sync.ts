@@ -6,7 +6,8 @@
  * 1. Only a list that the leader has confirmed, and that names the template, removes a database.
  * 2. A list counts only if the listing has not changed since the device asked for it. So no list undoes a later join or creation.
  * 3. A removal keeps every edit that no node has, as a refused one. The database stays listed with `none` while it has such edits.
- * 4. A database that a restore has lost keeps all its documents in that way, because the device may have their last copy.
+ * 4. A database that a restore has lost, or that a server admin has deleted, keeps all its documents in that way, because the device may
+ *    have their last copy.
  */
 
 import { hasHttpStatus, isNodeFailure, isPermanentRequestError } from '../../client/client-errors.ts';
@@ -40,7 +41,10 @@ import type { DeviceComponents, OpenedDeviceDatabase } from './open-device-datab
 import { claimAnonymousDatabase } from './pending-databases.ts';
 
 const removal = { error: 'forbidden', reason: 'You were removed from this database, or it was deleted.' };
-const loss = { error: 'lost', reason: 'The nodes went back to a time at which you did not have this database.' };
+const loss = {
+  error: 'lost',
+  reason: 'An admin has deleted this database, or set the nodes back to a time at which you did not have it.',
+};
 
 /** The part of a database that stays among the refused versions. */
 type Kept = 'nothing' | 'edits' | 'documents';
@@ -157,25 +161,31 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
   /** Gives whether the leader has confirmed the list. */
   async refresh(): Promise<boolean> {
     for (;;) {
-      const { mark: listPosition, turn: listingVersion } = await transactOnSharedDatabaseList(this.#options);
-      const path = listPosition ? `/_shared?mark=${listPosition}` : '/_shared';
-      const list = await this.request<SharedDatabasesResponse>('GET', path, { signal: this.#signal });
+      const seen = await transactOnSharedDatabaseList(this.#options);
+      const listingVersion = seen.turn;
+      const list = await this.#fetchList(seen);
       const listing = await transactOnSharedDatabaseList(this.#options);
       if (listing.turn !== listingVersion) continue;
-      const { changes, doubted } = await this.#changesBy(list, listing);
+      const { changes, doubted, isDecided } = await this.#changesBy(list, listing);
+      const hasMoved = isDecided && list.mark !== undefined && (list.mark !== seen.mark || list.run !== seen.run);
       let fits = true;
       const decide = (now: StoredSharedDatabaseList) => {
         fits = now.turn === listingVersion;
         return fits && changes;
       };
       const titles = changedTitlesOf(list, listing);
-      if (Object.keys({ ...changes, ...titles }).length > 0 || (list.mark ?? listPosition) !== listPosition)
+      if (Object.keys({ ...changes, ...titles }).length > 0 || hasMoved)
         await transactOnSharedDatabaseList(this.#options, decide, (now) => ({
           titles: { ...now.titles, ...titles },
-          ...(list.mark && { doubted, mark: list.mark }),
+          ...(isDecided && list.mark && { doubted, mark: list.mark, run: list.run }),
         }));
-      if (fits) return list.current;
+      if (fits) return list.current && isDecided;
     }
+  }
+
+  #fetchList({ mark, run }: StoredSharedDatabaseList, missing?: string): Promise<SharedDatabasesResponse> {
+    const query = Object.entries({ mark, run, missing }).flatMap(([key, value]) => (value ? `${key}=${value}` : []));
+    return this.request('GET', `/_shared${query.length > 0 ? '?' : ''}${query.join('&')}`, { signal: this.#signal });
   }
 
   /** Removes the documents and files of a database, and gives whether versions are left. */
@@ -280,8 +290,9 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
 
   async #changesBy(
     { current, databases, rewound, templates }: SharedDatabasesResponse,
-    { doubted: earlier, rights }: StoredSharedDatabaseList,
+    listing: StoredSharedDatabaseList,
   ) {
+    const { doubted: earlier, rights } = listing;
     const changes: Record<string, StoredSharedDatabaseList['rights'][string]> = {};
     // A node that lags behind may only add to what the device knows.
     for (const { name, right } of databases)
@@ -291,15 +302,24 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
     const lost = new Set(current ? [...Object.keys(rights), ...denied.map(({ name }) => name)] : []);
     for (const { name } of databases) lost.delete(name);
     const doubted: string[] = [];
+    let isDecided = true;
     for (const name of lost) {
       if (rights[name] === 'new') continue;
       const isRestored = rewound || earlier?.includes(name);
       if (templates.includes(parseSharedDatabaseName(name)?.template ?? '')) {
-        const right = (await this.clearDatabase(name, isRestored ? 'documents' : 'edits')) ? 'none' : undefined;
+        const cause =
+          isRestored || !rights[name] || rights[name] === 'none' ? undefined : await this.#fetchList(listing, name);
+        // Invariant 2. Another node may have answered, or the person may have joined again.
+        if (cause && (!cause.current || (await transactOnSharedDatabaseList(this.#options)).turn !== listing.turn)) {
+          isDecided = false;
+          continue;
+        }
+        const isLastCopy = isRestored || cause?.rewound || cause?.deleted_by_admin;
+        const right = (await this.clearDatabase(name, isLastCopy ? 'documents' : 'edits')) ? 'none' : undefined;
         if (right !== rights[name]) changes[name] = right;
       } else if (isRestored) doubted.push(name);
     }
-    return { changes, doubted };
+    return { changes, doubted, isDecided };
   }
 
   async #dropIfDismissed(name: string): Promise<void> {

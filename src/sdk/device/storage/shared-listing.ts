@@ -16,6 +16,7 @@ export interface StoredSharedDatabaseList {
   readonly rights: Readonly<Record<string, SharedDatabase['right'] | 'new' | undefined>>;
   /** The position of the last current list. `mark` and `turn` are keys of the stored format. */
   readonly mark?: string | undefined;
+  readonly run?: string | undefined;
   /** Databases that a restore has lost, and that wait for a list with their template. */
   readonly doubted?: readonly string[];
   /** As the nodes have them. */

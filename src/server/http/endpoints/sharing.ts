@@ -23,7 +23,11 @@ import {
   requireServerAdmin,
 } from '../../access/database-security.ts';
 import { ownJsonField } from '../../operations/json-arguments.ts';
-import { formatSharedDatabasesCursor, wasClusterRolledBack } from '../../sync/shared-list-position.ts';
+import {
+  formatSharedDatabasesCursor,
+  parseSharedDatabasesCursor,
+  wasClusterRolledBack,
+} from '../../sync/shared-list-position.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { requireJsonContentType } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
@@ -135,6 +139,7 @@ export async function handleListSharedDatabases(exchange: HttpExchange): Promise
   const name = personOf(exchange);
   if (cluster?.hasDocuments() === false && (await forwardAdminRequestIfNotLeader(exchange, 'always'))) return;
   const isCaughtUp = await tryClusterReadBarrier(exchange);
+  const run = isCaughtUp ? await sharing.presentRun() : undefined;
   // A restore brings the templates last. They are read first, so that a list with a template has all its databases.
   const templates = await sharing.templateNames();
   const isForAdmin = exchange.principal.isAdmin && exchange.query.has('name');
@@ -142,18 +147,26 @@ export async function handleListSharedDatabases(exchange: HttpExchange): Promise
     ? await listUserRightsPerDatabase(exchange, name)
     : { databases: sharing.databasesOf(exchange.principal) };
   const current = isCaughtUp && sharing.knowsAll;
-  sendJsonResponse(exchange, 200, { current, ...(current && listPositionOf(exchange)), templates, ...list });
+  sendJsonResponse(exchange, 200, { current, ...(current && listPositionOf(exchange, run)), templates, ...list });
 }
 
 /** `mark` is the name of the list's position in the HTTP API. */
-function listPositionOf(exchange: HttpExchange): { readonly mark: string; readonly rewound?: true } | undefined {
-  const { cluster, databases } = exchange.services;
+function listPositionOf(exchange: HttpExchange, run: string | undefined): object | undefined {
+  const { principal, query, services } = exchange;
+  const { cluster, databases } = services;
   if (cluster === undefined || !databases.has(templatesDatabaseName)) return undefined;
+  const sharing = sharingOf(exchange);
   const instance = databaseInstanceStartTime(exchange, databases.get(templatesDatabaseName));
-  const [history, seen] = [{ ...cluster.status(), instance }, exchange.query.get('mark')];
+  const history = { ...cluster.status(), instance };
+  const [mark, seenRun, missing] = [query.get('mark'), query.get('run'), query.get('missing')];
+  const seen = mark ? parseSharedDatabasesCursor(mark) : undefined;
+  const isRewound = (seen && wasClusterRolledBack(history, seen)) || (seenRun && sharing.isRunLost(seenRun));
+  const isByAdmin = missing && sharing.wasDeletedByAdmin(missing, principal, seen?.commit ?? 0);
   return {
     mark: formatSharedDatabasesCursor(history),
-    ...(seen && wasClusterRolledBack(history, seen) && { rewound: true }),
+    run,
+    ...(isRewound && { rewound: true }),
+    ...(isByAdmin && { deleted_by_admin: true }),
   };
 }
 

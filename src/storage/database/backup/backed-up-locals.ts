@@ -9,9 +9,12 @@ import { unfinishedRestoreIdPrefix } from '../unfinished-restores.ts';
 export const restoredRevisionsIdPrefix = '_local/tercet-restored-';
 /** In `_users`, names the other cluster whose backup has filled a database; see core/document/text/database-stamps.ts. */
 export const restoredFromId = `${restoredRevisionsIdPrefix}from`;
+/** In `_templates`, the notes by which lists of shared databases tell a loss from a removal. They are about one cluster's log. */
+export const sharingNoteIdPrefix = '_local/tercet-lists-';
 
 export function isLocalDocumentBackedUp(database: string, { body, id }: LocalDocument): boolean {
   const isOfCluster = database === '_users' && (id === bucketRecordDocumentId || id === releaseRecordDocumentId);
+  if (database === '_templates' && id.startsWith(sharingNoteIdPrefix)) return false;
   return !isOfCluster && !isNoteOfBackupCommands(database, id) && !isReplicationCheckpoint(body);
 }
 
