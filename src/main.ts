@@ -17,6 +17,7 @@ const help = `usage: tercet COMMAND [flags]
   node       Show the members of a running cluster; add, promote, remove and replace them.
   backup     Save a running cluster in a file, or continuously in a directory or a bucket.
   restore    Put a backup into a running cluster, or set its documents back to an earlier time.
+  rebuild    Bring a lost cluster back from its points and its bucket.
   attachments
              Move large attachments into a bucket or back, check them, and sweep unused ones.
   import     Put a JSON or CSV file into a database.
@@ -38,6 +39,7 @@ const commands = {
   node: async () => (await import('./tools/cli/node.ts')).runClusterMembershipCommand,
   backup: async () => (await import('./tools/cli/backup.ts')).runBackupCommand,
   restore: async () => (await import('./tools/cli/restore.ts')).runRestoreCommand,
+  rebuild: async () => (await import('./tools/cli/rebuild.ts')).runRebuildCommand,
   attachments: async () => (await import('./tools/cli/attachments.ts')).runAttachmentsCommand,
   import: async () => (await import('./tools/cli/import.ts')).runImportCommand,
   export: async () => (await import('./tools/cli/export.ts')).runExportCommand,

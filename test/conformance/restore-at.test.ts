@@ -84,9 +84,9 @@ test('--at takes the last point at or before the time, and merges into no databa
   onTestFinished(fresh.close);
   expect(await runOn(points, runRestoreCommand, fresh.nodes[0]!, '--at', first)).toEqual({
     code: 0,
-    text: expect.stringContaining(`"tercet backup ${points} --full" to go on in that target.`),
+    text: expect.stringContaining(`"tercet rebuild ${points} --at ${first}" to go on with that target`),
   });
-  expect(await restore()).not.toContain('--full');
+  expect(await restore()).not.toContain('rebuild');
   expect((await lamp('shop', fresh)).n).toBe(1);
 });
 
@@ -122,7 +122,7 @@ test('the command that undoes an overwrite of a document names the document and 
   await world.must('root', 'GET /shop/later');
 });
 
-test('after the loss of the bucket, no restore calls a lost document restored, and --attachments reads a copy', async () => {
+test('after the loss of the bucket, a restore names what is lost, and --attachments reads a copy', async () => {
   const mock = await startS3Mock();
   onTestFinished(() => mock.close());
   const s3 = mock.settings as S3Options;
@@ -145,13 +145,14 @@ test('after the loss of the bucket, no restore calls a lost document restored, a
   onTestFinished(() => void vi.unstubAllEnvs());
   await setLamp(1);
   const words = ['--database', 'shop', '--overwrite', '--other-cluster', '--s3-endpoint', mock.settings.endpoint!];
-  await expect(restore(...words)).rejects.toThrow(/"photo" is lost.*--attachments/);
-  expect((await runOn(points, runRestoreCommand, world.nodes[0]!, ...words, '--document', 'lamp')).code).toBe(1);
-  expect((await lamp()).n).toBe(1);
+  expect(await runOn(points, runRestoreCommand, world.nodes[0]!, ...words)).toEqual({
+    code: 3,
+    text: expect.stringMatching(/"photo" .* is lost.*--attachments/s),
+  });
   await restore(...words, '--attachments', join(copy, 'app'));
   const restored = await world.nodes[0]!.fetch('/shop/lamp/photo', { headers });
   expect(photo.equals(Buffer.from(await restored.arrayBuffer()))).toBe(true);
-  expect(await restore('--attachments', join(copy, 'app'))).toContain('"tercet attachments take-over"');
+  expect(await restore('--attachments', join(copy, 'app'))).toContain('"tercet rebuild ');
 });
 
 test.each(['--at now', '--at now --overwrite'])(

@@ -2,10 +2,14 @@
 
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
+import { rm } from 'node:fs/promises';
 import { Agent, request } from 'node:http';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import type { ClusterOverview } from '../../src/core/overview/overview.ts';
 import { toDnsLookupFunction } from '../../src/core/runtime/dns-lookups.ts';
 import { systemClock as clock } from '../../src/core/runtime/system-clock.ts';
+import { connect } from '../../src/sdk/client/client.ts';
+import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { openObjectStore, type S3Settings } from '../../src/storage/objects/open-object-store.ts';
 import { listAll, testObjectStore } from '../conformance/object-store-conformance.ts';
 import { openHarness, type TestNode, type TestProcess } from '../end-to-end/harness.ts';
@@ -164,6 +168,69 @@ describe.skipIf(!isSeaweedFsInstalled())('SeaweedFS', () => {
       await expectFiles('first', firstFiles);
       await succeeds('restore', backups, '--at', new Date().toISOString(), '--database', 'photos', '--as', 'last');
       await expectFiles('last', files);
+    }, 180_000);
+
+    test('one command rebuilds a lost cluster, also after its kill, and an open device goes on', async () => {
+      const [admin, target] = [{ name: 'anna', password: 'a long word' }, 's3://tercet/lost/backups'];
+      const nodes = await harness.startCluster(3, {
+        flags: ['--attachments', 's3://tercet/lost/files', '--region', 'eu', ...weed.flags],
+        environment: { ...weed.environment, TERCET_ADMIN: `anna:${admin.password}`, TERCET_SECRET: 's'.repeat(32) },
+      });
+      const urls = nodes.map(({ url }) => url);
+      const environment = { ...weed.environment, TERCET_URL: urls[1]!, TERCET_ADMIN: `anna:${admin.password}` };
+      const start = (...argv: string[]) => harness.run([...argv, ...weed.flags], { environment });
+      const root = connect(urls, { credentials: admin });
+      const ask = async (path: string) =>
+        (await fetch(urls[0] + path, { headers: { authorization: `Basic ${btoa(`anna:${admin.password}`)}` } })).json();
+      const allNodesFind = (state: string) =>
+        waitUntil(`the bucket is ${state}`, async () => {
+          const { nodes: reports = [] } = (await ask('/_cluster/overview')) as Partial<ClusterOverview>;
+          return reports.filter(({ health }) => health?.bucket?.state === state).length === 3;
+        });
+      await allNodesFind('active');
+      await root.signUp('ben', 'another long word');
+      await root.createDatabase('_templates');
+      await root.database('_templates').put({ _id: '_design/list', replication: { strategy: 'multi-leader' } });
+      const device = openDevice(urls, { storage: memoryStorage() });
+      onTestFinished(() => device.close());
+      await device.signIn('ben', 'another long word');
+      const list = device.database(device.newDatabase('list'));
+      const photos = Array.from({ length: 4 }, () => randomBytes(1_500_000));
+      for (const [index, photo] of photos.entries())
+        await list.attach(await list.put({ _id: `order-${index}` }), 'photo', photo);
+      await list.sent();
+      const backup = start('backup', target, '--every', '1h');
+      await waitUntil('the point is known', async () => JSON.stringify(await ask('/_backup/targets')).includes(target));
+      backup.child.kill('SIGKILL');
+      const objects = await listAll(open('lost/files'), 'contents/');
+
+      for (const each of nodes) await each.kill();
+      for (const each of nodes) await rm(each.dataDirectory, { recursive: true });
+      await Promise.all(nodes.map((each) => each.start()));
+      await allNodesFind('foreign');
+      await list.put({ _id: 'meanwhile' });
+      await waitUntil('the device meets the empty cluster', () => list.sync.state === 'signed-out');
+      const killed = start('rebuild', target);
+      await waitUntil('the restore has begun', async () => JSON.stringify(await ask('/_all_dbs')).includes(list.name));
+      killed.child.kill('SIGKILL');
+      const rebuild = start('rebuild', target);
+      expect([await rebuild.exited, rebuild.output()]).toEqual([0, expect.stringContaining('The cluster is rebuilt.')]);
+
+      await waitUntil('the device has sent its edit', async () => !!(await root.database(list.name).get('meanwhile')));
+      for (const url of urls)
+        for (const [index, photo] of photos.entries()) {
+          const read = await connect(url, { credentials: admin })
+            .database(list.name)
+            .attachment(`order-${index}`, 'photo');
+          expect(photo.equals(Buffer.from(await read!.arrayBuffer()))).toBe(true);
+        }
+      expect([await listAll(open('lost/files'), 'contents/'), list.sync.refused]).toEqual([objects, []]);
+      const pointBytes = (await listAll(open('lost/backups'))).reduce((sum, { bytes }) => sum + bytes, 0);
+      expect(pointBytes, 'the new full point only refers to the photos').toBeLessThan(100_000);
+      expect(await ask('/_backup/targets')).toMatchObject({ targets: [{ target, interval_ms: 3_600_000 }] });
+      const next = start('backup', target);
+      expect([await next.exited, next.output()]).toEqual([0, expect.stringContaining('point with changes')]);
+      await Promise.all(nodes.map((each) => each.kill()));
     }, 180_000);
 
     test('no output has a credential', async () => {

@@ -3,7 +3,10 @@
 import { createHash } from 'node:crypto';
 import { parsePiecePosition } from '../../src/storage/database/backup/piece-position.ts';
 import { createRunningNodeClient } from '../../src/tools/admin/running-node-client.ts';
-import { AttachmentBucketReader, withBucketContentsInline } from '../../src/tools/backup/points/bucket-references.ts';
+import {
+  AttachmentBucketReader,
+  withResolvedBucketReferences,
+} from '../../src/tools/backup/points/bucket-references.ts';
 import { linesByDatabase, MemoryChain } from '../support/memory-chain.ts';
 import { admin } from './machines/cluster.ts';
 import { BrokenPromise } from './model/broken-promise.ts';
@@ -38,12 +41,8 @@ export async function expectChainToEqualBackup(
     const names = new Set([...chain.positions.keys(), ...[...before.values()].flatMap((each) => [...each.keys()])]);
     for (const name of names) {
       const giver = parsePiecePosition(chain.positions.get(name))?.node ?? point.node;
-      const full = await comparable(
-        world,
-        name,
-        before.get(point.node)!.get(name) ?? before.get(giver)?.get(name) ?? [],
-      );
-      const merged = await comparable(world, name, await chain.linesOf(name));
+      const full = await comparable(world, before.get(point.node)!.get(name) ?? before.get(giver)?.get(name) ?? []);
+      const merged = await comparable(world, await chain.linesOf(name));
       if ((hasLostSession ? withHistoriesCutAs(full, merged) : merged) !== full)
         throw new BrokenPromise(
           law,
@@ -62,10 +61,10 @@ function withHistoriesCutAs(full: string, merged: string): string {
 }
 
 /** A point refers to contents in the bucket, and a full backup has their bytes. So the bytes of each leaf become one digest. */
-async function comparable({ bucket }: World, name: string, lines: readonly string[]): Promise<string> {
+async function comparable({ bucket }: World, lines: readonly string[]): Promise<string> {
   const options = { buckets: new AttachmentBucketReader(() => bucket.withDeletedObjects), ids: undefined };
   const parts: (string | ReturnType<typeof createHash>)[] = [];
-  for await (const line of withBucketContentsInline(name, ReadableStream.from(lines), options)) {
+  for await (const line of withResolvedBucketReferences(ReadableStream.from(lines), options)) {
     const last = parts.at(-1);
     if (!line.startsWith('{"data":')) parts.push(line);
     else if (typeof last === 'object') last.update(JSON.parse(line).data, 'base64');

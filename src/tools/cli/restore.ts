@@ -10,8 +10,11 @@ import { type ObjectStore, ObjectStoreError } from '../../storage/objects/object
 import { openObjectStore } from '../../storage/objects/open-object-store.ts';
 import { NodeAdminRequestError, type RunningNodeClient } from '../admin/running-node-client.ts';
 import { type RereadableBackupFile, withRereadableBackupFile } from '../backup/format/backup-file.ts';
+import { bucketCopyAdvice } from '../backup/points/bucket-references.ts';
+import type { FoundPoint } from '../backup/points/find-point.ts';
 import { withPointAsBackupFile } from '../backup/points/point-file.ts';
 import { abandonUnfinishedRestores } from '../backup/restore/abandon.ts';
+import { createClusterContentFinder } from '../backup/restore/cluster-bucket.ts';
 import type { RestoreOptions } from '../backup/restore/options.ts';
 import { choosePointToRestore } from '../backup/restore/point-choice.ts';
 import { restoreBackup } from '../backup/restore/restore-backup.ts';
@@ -39,6 +42,9 @@ const epilog = `  tercet restore tercet.backup --url http://10.0.0.1:5984 --user
 
 docs/operating/backup.md says more.`;
 
+export const restoreExitCodes = { whole: 0, incomplete: incompleteBackupExitCode, refused: 1, interrupted: 1 } as const;
+type RestoreEnding = keyof typeof restoreExitCodes;
+
 /** @returns the exit code @throws OptionsError */
 export function runRestoreCommand(argv: readonly string[]): Promise<number> {
   const syntax = {
@@ -46,10 +52,14 @@ export function runRestoreCommand(argv: readonly string[]): Promise<number> {
     help: formatCommandHelp('tercet restore SOURCE [flags]', description, restoreFlags, epilog),
   };
   if (argv.includes('--abandon')) return runCliCommandAgainstNode(argv, { ...syntax, operands: [] }, abandon);
-  return runCliCommandAgainstNode(argv, { ...syntax, operands: ['SOURCE'] }, restore);
+  return runCliCommandAgainstNode(
+    argv,
+    { ...syntax, operands: ['SOURCE'] },
+    async (command) => restoreExitCodes[await restore(command)],
+  );
 }
 
-async function restore(command: CliCommandContext): Promise<number> {
+async function restore(command: CliCommandContext): Promise<RestoreEnding> {
   const {
     node,
     operands: [source = ''],
@@ -57,10 +67,10 @@ async function restore(command: CliCommandContext): Promise<number> {
     values,
   } = command;
   const options = parseRestoreOptions(values, progress);
-  const reportStoreFailure = (error: unknown) => {
+  const reportStoreFailure = (error: unknown): RestoreEnding => {
     if (!(error instanceof ObjectStoreError)) throw error;
     progress.print(`tercet: ${error.message}`);
-    return 1;
+    return 'interrupted';
   };
   if (/^[a-z][a-z0-9]+:\/\//i.test(source)) return restorePoint(source, command, options).catch(reportStoreFailure);
   // An interrupted restore is recognized by this path, from any working directory.
@@ -83,21 +93,19 @@ function isDirectory(path: string): Promise<boolean> {
   );
 }
 
-async function restorePoint(
+/** @param prepareRebuild runs when the point is chosen, before its attachments are read @throws OptionsError, ObjectStoreError */
+export async function restorePoint(
   location: string,
   { node, progress, values }: CliCommandContext,
   options: RestoreOptions,
-): Promise<number> {
+  prepareRebuild?: (point: FoundPoint) => Promise<void>,
+): Promise<RestoreEnding> {
   const { as, database, ids, isDryRun, overwrites, replaces, revives } = options;
   const openStore = (at: string) =>
     openObjectStore(at, s3SettingsFromFlags(values, process.env), { clock: systemClock });
   const [copy] = (values.get('attachments') ?? []).map(openStore);
   if (copy !== undefined) await requireAttachmentContents(copy);
-  let refersToBucket = false;
-  const openBucket = (named: string) => {
-    refersToBucket = true;
-    return copy ?? openStore(named);
-  };
+  const openBucket = (named: string) => copy ?? openStore(named);
   const at = values.get('at')?.[0];
   const parseTime = (text: string) => {
     const { atMs, reading } = parseRestoreTime(text, Date.now());
@@ -110,22 +118,24 @@ async function restorePoint(
     parseTime,
     undoFlags: flagsOfUndoCommand(values, node.url),
   });
-  const refusesMerge = at !== undefined && !(overwrites || replaces || revives || isResumed);
+  await prepareRebuild?.(point);
+  // Devices may have written to the new cluster of a rebuild already.
+  const refusesMerge = at !== undefined && !(overwrites || replaces || revives || isResumed || prepareRebuild);
   // The checks before a restore look for accounts that were deleted since, and for the rules of templates.
   const alongWith = as === undefined && !revives ? ['_users', templatesDatabaseName] : [templatesDatabaseName];
-  const code = await withPointAsBackupFile(point, { database, alongWith, ids, openBucket, progress }, (file) =>
+  const findInCluster = createClusterContentFinder(node, progress);
+  const reading = { database, alongWith, ids, findInCluster, openBucket, progress };
+  const ending = await withPointAsBackupFile(point, reading, (file) =>
     restoreFile(file, node, { ...options, ...ofRun, refusesMerge }),
   );
-  if (isOfOtherCluster && database === undefined && !isDryRun && code !== 1) {
-    const takeOver = refersToBucket ? ', and "tercet attachments take-over" to own its bucket' : '';
+  if (isOfOtherCluster && database === undefined && !isDryRun && !prepareRebuild && restoreExitCodes[ending] !== 1)
     progress.print(
-      `If this cluster replaces the one that made the points, run "tercet backup ${location} --full" to go on in that target${takeOver}.`,
+      `If this cluster replaces the one that made the points, run "tercet rebuild ${location}${at === undefined ? '' : ` --at ${point.at}`}" to go on with that target and its bucket.`,
     );
-  }
-  return code;
+  return ending;
 }
 
-/** With a mistyped copy every attachment would count as lost, and the restore would go on without their documents. */
+/** With a mistyped copy every attachment would count as lost, and the restore would go on without them. */
 async function requireAttachmentContents(copy: ObjectStore): Promise<void> {
   for await (const _ of copy.list(contentObjectsPrefix)) return;
   throw new OptionsError(
@@ -137,27 +147,29 @@ async function restoreFile(
   file: RereadableBackupFile,
   node: RunningNodeClient,
   options: RestoreOptions,
-): Promise<number> {
+): Promise<RestoreEnding> {
   const { database, ids, isDryRun, overwrites, progress } = options;
   const report = new RestoreResultPrinter(progress, { namesChanges: isDryRun || (overwrites && ids === undefined) });
   if (isDryRun) progress.print('This is a dry run, which writes nothing. The restore would report:');
   try {
-    const { gaps, unseen } = await restoreBackup(file, node, options, report);
+    const { gaps, lostAttachments, unseen } = await restoreBackup(file, node, options, report);
     for (const sentence of gaps.formatWarnings(database)) progress.print(sentence);
+    for (const sentence of lostAttachments) progress.print(sentence);
+    if (lostAttachments.length > 0) progress.print(`The rest of each such document is restored. ${bucketCopyAdvice}`);
     if (unseen.length > 0)
       progress.print(`The overwrite could not see ${formatNameList(unseen)}. Run it again when all nodes answer.`);
     if (ids !== undefined && !overwrites && report.has('newer'))
       progress.print('--overwrite sets a newer document back to the content of the backup.');
-    if (report.has('refused')) return 1;
+    if (report.has('refused')) return 'refused';
     // An overwrite takes back the writes that the backup has missed, although they are older than the backup.
     const hasGaps = gaps.lacks(database).length > 0 || (overwrites && gaps.mayLackWrites);
-    return unseen.length > 0 || (ids === undefined && hasGaps) ? incompleteBackupExitCode : 0;
+    return unseen.length + lostAttachments.length > 0 || (ids === undefined && hasGaps) ? 'incomplete' : 'whole';
   } catch (error) {
     if (!(error instanceof NodeAdminRequestError) || isDryRun) throw error;
     progress.print(
       `tercet: ${error.message}\nThe documents restored so far stay. Run the same command again to go on.`,
     );
-    return 1;
+    return 'interrupted';
   } finally {
     // The next run would not know which rights an interrupted one has given.
     for (const sentence of formatRestoreRightsReport(options.rightsReport)) progress.print(sentence);

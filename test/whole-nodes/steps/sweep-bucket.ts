@@ -1,10 +1,13 @@
 /** The operator sweeps the bucket twice, a day apart. In the end, the bucket has all that documents and points name. */
 
 import type { SeededRandom } from '../../../simulation/random.ts';
+import { contentObjectsPrefix } from '../../../src/storage/objects/content-objects.ts';
 import { createDirectoryObjectStore } from '../../../src/storage/objects/directory-object-store.ts';
 import { PointArchive } from '../../../src/tools/backup/points/point-archive.ts';
 import { runAttachmentsCommand } from '../../../src/tools/cli/attachments.ts';
+import { runRestoreCommand } from '../../../src/tools/cli/restore.ts';
 import { pointsDirectoryOf } from '../backups.ts';
+import { BrokenPromise } from '../model/broken-promise.ts';
 import { Operator } from '../operator.ts';
 import { contentOf } from '../replicas.ts';
 import type { Step } from '../steps.ts';
@@ -61,4 +64,21 @@ async function sweepFileOfPoint(world: World, random: SeededRandom): Promise<voi
     await sweep(world, random);
   }
   await points.verify();
+  await restoreFileOfPoint(world, random);
+}
+
+/** The restored document refers to the objects that the sweeps have kept. */
+async function restoreFileOfPoint(world: World, random: SeededRandom): Promise<void> {
+  const countObjects = async () => {
+    let count = 0;
+    for await (const _ of world.bucket.store.list(contentObjectsPrefix)) count += 1;
+    return count;
+  };
+  const before = await countObjects();
+  await Operator.of(world).insist(runRestoreCommand, random, pointsDirectoryOf(world), '--database', 'receipts');
+  const { json } = await world.insist('admin', 'GET /receipts/lamp/scan');
+  if (json !== contentOf('scan', { isLarge: true }).toString())
+    throw new BrokenPromise('contents stay as written', 'The restore does not give the scan back.');
+  if ((await countObjects()) > before)
+    throw new BrokenPromise('a restored backup equals its source', 'The restore has uploaded the scan again.');
 }

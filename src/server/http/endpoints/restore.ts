@@ -9,6 +9,8 @@
  *     POST {"docs":[…],"new_edits":true}                                     writes old contents as new revisions
  *     POST {"docs":[…],"new_edits":true,"origins":[{"sides":[…]},…]}         the same, in place of all sides of a conflict
  *     POST {"docs":[…],"origins":[…],"reopens":true}                         joins losing sides, see conflicts/restored-sides.ts
+ *     POST {"docs":[…],"references":[{"a.jpg":{…}},…]}                       the stubs that are in the bucket already
+ *     POST {"inspect":{…}}                                                   see documents/restored-references.ts
  *     POST {"compare":{…}}                                                   see documents/restore-comparison.ts
  *
  * The answer lists the refused documents by their index in `docs`. One document may come as `multipart/related`, with its attachments.
@@ -29,8 +31,15 @@ import { BoundedTaskGroup } from '../../../core/runtime/bounded-concurrency.ts';
 import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import { forkRestoredSides } from '../../../storage/database/conflicts/restored-sides.ts';
 import type { Database } from '../../../storage/database/database.ts';
-import type { BlobReference, DocumentEdit, EditOutcome, ReplicatedRevision } from '../../../storage/database/model.ts';
+import type {
+  AttachmentEdit,
+  BlobReference,
+  DocumentEdit,
+  EditOutcome,
+  ReplicatedRevision,
+} from '../../../storage/database/model.ts';
 import { isDesignDocId } from '../../../storage/database/writing/write-batch.ts';
+import { bucketChunkBytes } from '../../../storage/objects/content-objects.ts';
 import { documentAccessHooksOf } from '../../operations/document-access.ts';
 import {
   buildDocumentEdit,
@@ -51,6 +60,7 @@ import {
 } from '../documents/document-input.ts';
 import { compareForRestore } from '../documents/restore-comparison.ts';
 import { parseRestoredPurge } from '../documents/restored-purges.ts';
+import { inspectBucketContent, storeReferencedContent } from '../documents/restored-references.ts';
 import { withDocumentsFromRequestBody } from '../exchange/attachment-spooler.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { documentBodyDepthMax, parseJsonBody } from '../exchange/json-body.ts';
@@ -81,6 +91,9 @@ export async function handleRestoreFromBackup(exchange: HttpExchange, database: 
     const compared = ownJsonField(body, 'compare');
     if (compared !== undefined)
       return sendJsonResponse(exchange, 200, await compareForRestore(exchange, database, requireJsonObject(compared)));
+    const inspected = ownJsonField(body, 'inspect');
+    if (inspected !== undefined)
+      return sendJsonResponse(exchange, 200, await inspectBucketContent(exchange, inspected));
     const named = requireJsonObject(ownJsonField(body, 'contents') ?? {});
     const contents = new Map<string, BlobReference>();
     for (const name of Object.keys(named))
@@ -125,7 +138,7 @@ async function restoreAll(
   body: JsonObject,
   contents: MultipartAttachmentBlobs,
 ): Promise<void> {
-  const [documents, origins] = [listIn(body, 'docs'), listIn(body, 'origins')];
+  const [documents, origins, references] = [listIn(body, 'docs'), listIn(body, 'origins'), listIn(body, 'references')];
   if (documents.length > limits.bulkDocumentsMax) throw tooManyDocumentsError();
   await database.insertPurges(listIn(body, 'purges').map(parseRestoredPurge), exchange.writeOptions);
   const isEdit = ownJsonField(body, 'new_edits') === true;
@@ -140,7 +153,8 @@ async function restoreAll(
     return undefined;
   };
   const prepare = async (index: number, incoming: IncomingDocument) => {
-    const attachments = await storeIncomingAttachments(exchange, database, incoming, contents);
+    const sent = await storeIncomingAttachments(exchange, database, incoming, contents);
+    const attachments = await withReferencedContents(exchange, database, sent, references[index]);
     const write = isEdit
       ? withSides(buildDocumentEdit(exchange, incoming, incoming.parsed.revision, attachments), origins[index])
       : withOrigin(buildReplicatedRevision(exchange, incoming, attachments), origins[index]);
@@ -153,7 +167,7 @@ async function restoreAll(
       if (incoming !== undefined) {
         const bytes = incoming.parsed.attachments.reduce(
           (sum, each) => sum + inlineAttachmentMemoryBytes(exchange, each),
-          0,
+          references[index] ? bucketChunkBytes : 0,
         );
         await preparing.begin(bytes, () => prepare(index, incoming).catch(refuseAt(index)));
       }
@@ -179,6 +193,25 @@ async function restoreAll(
     }
   }
   sendJsonResponse(exchange, 201, refused);
+}
+
+async function withReferencedContents(
+  exchange: HttpExchange,
+  database: Database,
+  sent: readonly AttachmentEdit[],
+  value: unknown,
+): Promise<readonly AttachmentEdit[]> {
+  const references = requireJsonObject(value ?? {}, 'The references of a document must be an object.');
+  const attachments: AttachmentEdit[] = [];
+  for (const attachment of sent) {
+    const reference = ownJsonField(references, attachment.name);
+    attachments.push(
+      reference === undefined
+        ? attachment
+        : { ...attachment, kind: 'stored', ...(await storeReferencedContent(exchange, database, reference)) },
+    );
+  }
+  return attachments;
 }
 
 /** Writes a local document at once. The hooks of `_users` run for the others, because they clean up what a former account has left. */

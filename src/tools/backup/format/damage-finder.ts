@@ -79,7 +79,8 @@ export class BackupDamageFinder {
   #beginLeaf(place: Pick<OpenLeaf, 'database' | 'id' | 'line'>): void {
     const attachments = [];
     for (const metadata of this.#attachments) {
-      const { bucket, digest, name } = metadata;
+      const { bucket, digest, lost, name } = metadata;
+      if (lost !== undefined) continue;
       if (bucket === undefined) attachments.push({ metadata, md5: createHash('md5'), bytes: 0 });
       else this.bucketChecks.push({ content: bucket.name, digest, description: describeMismatch(place, name) });
     }

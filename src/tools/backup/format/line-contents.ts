@@ -10,6 +10,15 @@ export interface BackupAttachmentMetadata {
   readonly length: number;
   /** Only in points: the content that stands in place of `data` lines. */
   readonly bucket?: { readonly name: string };
+  /** Only in a point that is being restored: the SHA-256 of a content that the cluster has found in its own bucket. */
+  readonly blob?: string;
+  /** Only in a point that is being restored: why the content cannot be read. It has no `data` lines. */
+  readonly lost?: string;
+}
+
+/** The bytes of an attachment that follow its leaf in `data` lines. */
+export function dataLengthOfAttachment({ bucket, length, lost }: BackupAttachmentMetadata): number {
+  return bucket === undefined && lost === undefined ? length : 0;
 }
 
 /** The line before a leaf. */

@@ -3,7 +3,11 @@ import { OptionsError } from '../../../core/config/config.ts';
 import { systemRandom } from '../../../core/runtime/system-random.ts';
 import { newBucketContentIdentity, writeBucketContent } from '../../../storage/objects/content-objects.ts';
 import { createMemoryObjectStore } from '../../../storage/objects/memory-object-store.ts';
-import { type AttachmentBucketOpener, AttachmentBucketReader, withBucketContentsInline } from './bucket-references.ts';
+import {
+  type AttachmentBucketOpener,
+  AttachmentBucketReader,
+  withResolvedBucketReferences,
+} from './bucket-references.ts';
 
 const photo = Buffer.alloc(300_000, 'photo');
 
@@ -26,7 +30,7 @@ async function databaseWithPhoto() {
     })();
     const options = { buckets: new AttachmentBucketReader(open), ids: undefined };
     const result = [];
-    for await (const line of withBucketContentsInline('db', source, options)) result.push(JSON.parse(line));
+    for await (const line of withResolvedBucketReferences(source, options)) result.push(JSON.parse(line));
     return result;
   };
   return { objects, read };
@@ -39,13 +43,16 @@ test('the bytes from the bucket take their place among the other attachments of 
   expect(lines.at(-1)).toEqual({ doc: { _id: 'two' } });
 });
 
-test('a lost attachment names its document, and the other documents go on', async () => {
+test('a lost attachment says so, and has no bytes among those of the others', async () => {
   const { objects, read } = await databaseWithPhoto();
   objects.clear();
-  expect((await read()).slice(-2)).toEqual([
-    { doc: { _id: 'two' } },
-    { database: 'db', lacks: expect.stringMatching(/^the document "one" of db, whose attachment "photo" is lost: /) },
-  ]);
+  const lines = await read();
+  expect(lines[0].attachments[1]).toEqual({
+    name: 'photo',
+    length: photo.length,
+    lost: expect.stringMatching(/missing/),
+  });
+  expect([lines.map(({ data = '' }) => atob(data)).join(''), lines.at(-1)]).toEqual(['abcdz', { doc: { _id: 'two' } }]);
 });
 
 test('an error of the settings says that the attachments need them', async () => {

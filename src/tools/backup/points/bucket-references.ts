@@ -1,23 +1,31 @@
 /**
- * The attachments that points refer to in a bucket. The writer of points collects them, a restore replaces them by their bytes,
- * and `tercet attachments sweep` keeps their objects.
+ * The attachments that points refer to in a bucket. The writer of points collects them, a restore replaces them by their bytes
+ * unless the cluster has them, and `tercet attachments sweep` keeps their objects.
  */
 
 import { OptionsError } from '../../../core/config/config.ts';
-import { readBucketContent } from '../../../storage/objects/content-objects.ts';
+import { bucketChunkBytes, readBucketContent } from '../../../storage/objects/content-objects.ts';
 import { type ObjectStore, ObjectStoreError } from '../../../storage/objects/object-store.ts';
-import { quotedIdOfBackupLine } from '../format/line-contents.ts';
+import { RestoreAttachmentSpool } from '../format/attachment-spool.ts';
+import {
+  type BackupAttachmentMetadata,
+  dataLengthOfAttachment,
+  quotedIdOfBackupLine,
+} from '../format/line-contents.ts';
 import { DamagedPointError, type LocatedBucketContent, type PointContentRow } from './manifest.ts';
 import type { PointArchive } from './point-archive.ts';
 
 /** Opens the bucket that a line names, with the operator's settings. @throws OptionsError */
 export type AttachmentBucketOpener = (location: string) => ObjectStore;
 
-const copyAdvice = '"tercet restore --attachments LOCATION" reads a copy of the bucket.';
+/** Gives the digests of a content if a restored attachment may refer to it, because the cluster's own bucket has it. */
+export type ClusterContentFinder = (
+  content: LocatedBucketContent,
+) => Promise<{ readonly blob?: string; readonly digest?: string }>;
 
-interface LineAttachment {
-  readonly name: string;
-  readonly length: number;
+export const bucketCopyAdvice = '"tercet restore --attachments LOCATION" reads a copy of the bucket.';
+
+interface LineAttachment extends BackupAttachmentMetadata {
   readonly bucket?: LocatedBucketContent;
 }
 
@@ -71,7 +79,7 @@ export class AttachmentBucketReader {
     } catch (error) {
       const asked = this.#stores.get(location)?.location ?? location;
       const explain = ({ message }: Error) =>
-        `The attachments of the backup are in ${asked}, and need that bucket too. ${message} ${copyAdvice}`;
+        `The attachments of the backup are in ${asked}, and need that bucket too. ${message} ${bucketCopyAdvice}`;
       if (error instanceof OptionsError) throw new OptionsError(explain(error));
       if (!(error instanceof ObjectStoreError)) throw error;
       if (error.kind === 'damaged') return error.message;
@@ -80,45 +88,77 @@ export class AttachmentBucketReader {
   }
 }
 
-/**
- * Gives the lines of one database with `data` lines in place of the references. A leaf with a lost attachment stays short, so a
- * restore passes over it, and a `lacks` line at the end names its document.
- * @param ids only these documents get their bytes; undefined: all
- */
-export async function* withBucketContentsInline(
-  database: string,
+interface ReferenceResolution {
+  readonly buckets: AttachmentBucketReader;
+  /** Only the references of these documents are resolved. Undefined: all. */
+  readonly ids: ReadonlySet<string> | undefined;
+  readonly findInCluster?: ClusterContentFinder | undefined;
+}
+
+/** Gives the lines of one database for a restore. Each reference gets its `blob`, or gives way to `data` lines or to `lost`. */
+export async function* withResolvedBucketReferences(
   lines: AsyncIterable<string>,
-  { buckets, ids }: { readonly buckets: AttachmentBucketReader; readonly ids: ReadonlySet<string> | undefined },
+  resolution: ReferenceResolution,
 ): AsyncGenerator<string> {
-  const lacks: string[] = [];
+  /** A line of attachments waits for its leaf, which has the id. */
+  let held: ReturnType<typeof parseLineWithReferences>;
   /** The attachments of the present leaf whose bytes have not all been given. */
-  let awaited: LineAttachment[] = [];
-  let [id, givenBytes] = ['', 0];
-  for await (const line of lines) {
-    const parsed = parseLineWithReferences(line);
-    if (parsed !== undefined) {
-      [awaited, id, givenBytes] = [[...parsed.attachments], '', 0];
-      yield JSON.stringify({ ...parsed, attachments: awaited.map(({ bucket: _, ...rest }) => rest) });
-      continue;
+  let awaited: { readonly attachment: LineAttachment; readonly spool?: RestoreAttachmentSpool }[] = [];
+  let givenBytes = 0;
+  const discard = async () => {
+    for (const { spool } of awaited) await spool?.discard();
+    [awaited, givenBytes] = [[], 0];
+  };
+  try {
+    for await (const line of lines) {
+      if (line.startsWith('{"data":')) givenBytes += Buffer.byteLength(line.slice('{"data":"'.length, -2), 'base64');
+      else if (awaited.length > 0 || givenBytes > 0) await discard();
+      if (held !== undefined) {
+        const isWanted = resolution.ids?.has(JSON.parse(quotedIdOfBackupLine(line) ?? '""')) ?? true;
+        for (const attachment of held.attachments)
+          awaited.push(isWanted ? await resolveReference(attachment, resolution) : { attachment });
+        yield JSON.stringify({ ...held, attachments: awaited.map(({ attachment }) => attachment) });
+      }
+      held = parseLineWithReferences(line);
+      if (held === undefined) yield line;
+      for (; awaited.length > 0; awaited.shift()) {
+        const { attachment, spool } = awaited[0]!;
+        if (spool !== undefined) yield* dataLinesOf(spool);
+        else if (givenBytes < dataLengthOfAttachment(attachment)) break;
+        else givenBytes -= dataLengthOfAttachment(attachment);
+      }
     }
-    yield line;
-    if (awaited.length === 0) continue;
-    if (line.startsWith('{"data":')) givenBytes += Buffer.byteLength(line.slice('{"data":"'.length, -2), 'base64');
-    else if (line.startsWith('{"doc":') && id === '') id = JSON.parse(quotedIdOfBackupLine(line)!) as string;
-    else awaited = [];
-    while (awaited.length > 0 && (awaited[0]!.bucket !== undefined || givenBytes >= awaited[0]!.length)) {
-      const { bucket, length, name } = awaited.shift()!;
-      if (bucket === undefined) givenBytes -= length;
-      if (bucket === undefined || ids?.has(id) === false) continue;
-      const chunks = buckets.read(bucket);
-      let next = await chunks.next();
-      for (; next.done !== true; next = await chunks.next())
-        yield `{"data":"${Buffer.from(next.value).toString('base64')}"}`;
-      if (next.value !== undefined)
-        lacks.push(
-          `the document ${JSON.stringify(id)} of ${database}, whose attachment ${JSON.stringify(name)} is lost: ${next.value} ${copyAdvice}`,
-        );
-    }
+  } finally {
+    await discard();
   }
-  for (const what of lacks) yield JSON.stringify({ lacks: what, database });
+}
+
+/** Reads the whole content first, because the line before the bytes has to say whether they come. */
+async function resolveReference(given: LineAttachment, { buckets, findInCluster }: ReferenceResolution) {
+  const { bucket, ...attachment } = given;
+  if (bucket === undefined) return { attachment };
+  const { blob, digest } = (await findInCluster?.(bucket)) ?? {};
+  if (blob !== undefined && digest === attachment.digest) return { attachment: { ...given, blob } };
+  const spool = new RestoreAttachmentSpool();
+  try {
+    const chunks = buckets.read(bucket);
+    let next = await chunks.next();
+    for (; next.done !== true; next = await chunks.next()) await spool.add(Buffer.from(next.value));
+    if (next.value === undefined) return { attachment, spool };
+    await spool.discard();
+    return { attachment: { ...attachment, lost: next.value } };
+  } catch (error) {
+    await spool.discard();
+    throw error;
+  }
+}
+
+async function* dataLinesOf(spool: RestoreAttachmentSpool): AsyncGenerator<string> {
+  const contents = await spool.toBufferOrBlob();
+  for (let at = 0; at < spool.length; at += bucketChunkBytes) {
+    const part = contents.slice(at, at + bucketChunkBytes);
+    const bytes = part instanceof Blob ? Buffer.from(await part.arrayBuffer()) : part;
+    yield `{"data":"${bytes.toString('base64')}"}`;
+  }
+  await spool.discard();
 }

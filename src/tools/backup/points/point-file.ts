@@ -11,7 +11,12 @@ import { mergePieces, type PieceOpener } from '../capture/merge-pieces.ts';
 import type { RereadableBackupFile } from '../format/backup-file.ts';
 import type { BackupMissingData } from '../format/lines.ts';
 import { explainTemporaryFileFailure, withUnnamedTemporaryFile } from '../format/temporary-file.ts';
-import { type AttachmentBucketOpener, AttachmentBucketReader, withBucketContentsInline } from './bucket-references.ts';
+import {
+  type AttachmentBucketOpener,
+  AttachmentBucketReader,
+  type ClusterContentFinder,
+  withResolvedBucketReferences,
+} from './bucket-references.ts';
 import { explainPointDamage, type FoundPoint } from './find-point.ts';
 import { DamagedPointError, resultOrPointDamage } from './manifest.ts';
 import { withSpooledPieces } from './piece-spool.ts';
@@ -27,11 +32,13 @@ export interface PointFileOptions {
   /** With `database`: its other documents get no attachments from a bucket, so they cannot be restored from the file. */
   readonly ids?: ReadonlySet<string> | undefined;
   readonly openBucket: AttachmentBucketOpener;
+  /** The file only refers to the attachments that this finds. */
+  readonly findInCluster?: ClusterContentFinder | undefined;
   readonly progress: CliProgressReporter;
 }
 
 /**
- * Calls `use` with a temporary file, after all pieces have been read and verified. The file has the bytes of all attachments.
+ * Calls `use` with a temporary file, after all pieces have been read and verified.
  * @throws OptionsError, which for damage names the last whole point, and ObjectStoreError
  */
 export async function withPointAsBackupFile<Result>(
@@ -60,7 +67,7 @@ export async function withPointAsBackupFile<Result>(
 async function* backupLinesOf(
   { archive, at, manifests }: FoundPoint,
   pieces: ReadonlyMap<string, readonly PieceOpener[]>,
-  { database: only, ids, openBucket, progress }: PointFileOptions,
+  { database: only, findInCluster, ids, openBucket, progress }: PointFileOptions,
 ): AsyncGenerator<string> {
   const manifest = manifests.at(-1)!;
   const behind = await readPointTable(archive.store, manifest, manifest.behind, {});
@@ -77,8 +84,8 @@ async function* backupLinesOf(
   const named = new Set<string>();
   let length = 0;
   for (const [index, name] of databases.entries()) {
-    const inlining = { buckets, ids: name === only ? ids : undefined };
-    for await (const line of withBucketContentsInline(name, mergePieces(pieces.get(name)!), inlining)) {
+    const resolution = { buckets, findInCluster, ids: name === only ? ids : undefined };
+    for await (const line of withResolvedBucketReferences(mergePieces(pieces.get(name)!), resolution)) {
       if (line.startsWith('{"lacks":')) named.add((JSON.parse(line) as BackupMissingData).lacks);
       const megabytes = Math.floor(length / 1e6);
       length += line.length;

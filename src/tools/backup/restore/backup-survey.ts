@@ -6,6 +6,7 @@ import { formatCount } from '../../reporting/counts.ts';
 import { type RereadableBackupFile, readBackupFileLines } from '../format/backup-file.ts';
 import { BackupDamageFinder } from '../format/damage-finder.ts';
 import { BackupMissingDataTracker } from '../format/gap-tracker.ts';
+import type { BackupAttachmentMetadata } from '../format/line-contents.ts';
 import {
   type BackupDatabaseHeader,
   type BackupHeader,
@@ -30,6 +31,7 @@ interface Findings {
   /** The first wanted document with an open conflict. Only a copy under another name is searched to its end. */
   conflictId?: string;
   lastLiveId?: string;
+  readonly lostAttachments: CheckedBackup['lostAttachments'][number][];
 }
 
 export type BackupSurvey = Readonly<Findings> & Pick<CheckedBackup, 'damage' | 'gaps' | 'header'>;
@@ -47,18 +49,27 @@ export async function surveyBackup(file: RereadableBackupFile, options: RestoreO
     withFieldRules: new Set(),
     hasUserFunction: false,
     unseen: new Set(ids),
+    lostAttachments: [],
   };
   const gaps = new BackupMissingDataTracker();
   const finder = new BackupDamageFinder();
   let header: BackupHeader | undefined;
   let documents = 0;
+  let attachments: readonly BackupAttachmentMetadata[] = [];
   for await (const line of readBackupFileLines(file)) {
     gaps.addLine(line);
     if (line.kind === 'header') header ??= parseBackupLine<BackupHeader>(line);
     if (line.kind === 'database') addDatabase(found, parseBackupLine<BackupDatabaseHeader>(line), options);
     const current = found.names.at(-1) ?? '';
     const content = finder.addLine(line, current);
+    if (content.kind === 'attachments') ({ attachments } = content.metadata);
     if (content.kind !== 'doc') continue;
+    for (const { lost, name } of attachments) {
+      if (lost === undefined) continue;
+      const description = `The attachment ${JSON.stringify(name)} of the document ${JSON.stringify(content.leaf.id)} of ${current} is lost: ${lost}`;
+      found.lostAttachments.push({ database: current, description });
+    }
+    attachments = [];
     if (current === '_users') found.erased.addAccount(JSON.parse(content.leaf.text) as Leaf);
     if (current === templatesDatabaseName) addTemplate(found, JSON.parse(content.leaf.text) as Leaf);
     if (current === database && (found.unseen.size > 0 || as !== undefined))

@@ -18,9 +18,9 @@ import {
 import { adminDatabaseUrlPath, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import { formatCountWithNoun, formatNameList } from '../../reporting/counts.ts';
+import { RestoreAttachmentSpool } from '../format/attachment-spool.ts';
 import { type BackupLeafMetadata, readBackupLineContent } from '../format/line-contents.ts';
 import type { BackupDatabaseHeader, BackupLine, BackupReplicationSettings } from '../format/lines.ts';
-import { RestoreAttachmentSpool } from './attachment-spool.ts';
 import type { RestoreDamageGuard } from './damage-guard.ts';
 import {
   type BackupLeafRevision,
@@ -28,6 +28,7 @@ import {
   type DocumentRestoreOutcome,
   toBackupLeafRevision,
 } from './documents.ts';
+import { attachmentsForEdit, toStandInIfLost, withoutLostAttachments } from './lost-attachments.ts';
 import { OlderStates } from './older-states.ts';
 import type { RestoreOptions } from './options.ts';
 import { type DatabaseRestoreResult, RestoreOutcomeTally } from './outcome-tally.ts';
@@ -192,7 +193,8 @@ export class DatabaseOverwriter {
     const hasConflictRule = documents.some((each) => losersOf(each).length > 0) && (await this.#hasConflictRule());
     for (const [at, present] of (await this.#fetchPresent(documents)).entries()) {
       const document = documents[at]!;
-      const plan = planDocumentOverwrite(document.leaves, present, {
+      const leaves = await this.#leavesForEdits(document);
+      const plan = planDocumentOverwrite(leaves, present, {
         hasConflictRule,
         mayJoin: isFirst,
         revivesPurged: revives,
@@ -208,9 +210,11 @@ export class DatabaseOverwriter {
       document.refusal = undefined;
       if (isFirst && keepsSharedTypes(document, present)) this.#keptSharedTypes.add(document.id);
       if (isDryRun) continue;
-      for (const leaf of plan.joinsRevisions ? document.leaves : []) joins.push([document, await payloadOf(leaf)]);
-      for (const edit of plan.edits) edits.push([document, await this.#payloadOfEdit(document, edit, present)]);
-      const reopened = document.leaves.filter((leaf) => plan.reopens?.has(leaf));
+      for (const leaf of plan.joinsRevisions ? document.leaves : [])
+        joins.push([document, await payloadOf(toStandInIfLost(leaf))]);
+      for (const edit of plan.edits)
+        edits.push([document, await this.#payloadOfEdit({ ...document, leaves }, edit, present)]);
+      const reopened = leaves.filter((leaf) => plan.reopens?.has(leaf));
       // An edit without a base may make a first revision, which would lose against a reopened side.
       const mustWait = reopened.length > 0 && plan.edits.some(({ base }) => base === undefined);
       if (plan.joinsRevisions || mustWait) again.add(document);
@@ -218,7 +222,7 @@ export class DatabaseOverwriter {
         for (const [rank, leaf] of reopened.entries())
           sides.push([document, await payloadOf({ ...leaf, ...reopenSide(leaf, rank) })]);
     }
-    await this.#olderStates.record([...new Set(joins.flatMap(([{ leaves }]) => leaves))]);
+    await this.#olderStates.record([...new Set(joins.flatMap(([{ leaves }]) => leaves))].map(toStandInIfLost));
     await this.#write(joins, 'revisions');
     await this.#write(edits, 'edits');
     await this.#write(
@@ -227,6 +231,13 @@ export class DatabaseOverwriter {
     );
     const refused = documents.filter(({ outcome, refusal }) => refusal !== undefined && outcome !== 'refused');
     return [...new Set([...again, ...refused])];
+  }
+
+  /** The plan compares what an edit can bring back, so a repeated overwrite writes nothing. */
+  async #leavesForEdits({ leaves: [winner, ...others] }: PendingDocument): Promise<SpooledLeaf[]> {
+    if (winner === undefined) return [];
+    const attachments = await attachmentsForEdit(this.#node, adminDatabaseUrlPath(this.#options.name), winner);
+    return [{ ...winner, attachments }, ...others.map(withoutLostAttachments)];
   }
 
   async #payloadOfEdit(

@@ -12,9 +12,9 @@ import {
 } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import { formatCountWithNoun } from '../../reporting/counts.ts';
-import { type BackupLeafMetadata, readBackupLineContent } from '../format/line-contents.ts';
+import { RestoreAttachmentSpool } from '../format/attachment-spool.ts';
+import { type BackupLeafMetadata, dataLengthOfAttachment, readBackupLineContent } from '../format/line-contents.ts';
 import type { BackupDatabaseHeader, BackupLine } from '../format/lines.ts';
-import { RestoreAttachmentSpool } from './attachment-spool.ts';
 import type { RestoreDamageGuard } from './damage-guard.ts';
 import {
   type BackupLeafRevision,
@@ -25,6 +25,7 @@ import {
   toBackupLeafRevision,
 } from './documents.ts';
 import type { RestoreJournal } from './journal.ts';
+import { attachmentsForEdit, hasLostAttachment, standInRevisionOf, toStandInIfLost } from './lost-attachments.ts';
 import { OlderStates } from './older-states.ts';
 import type { RestoreOptions } from './options.ts';
 import { type DatabaseRestoreResult, RestoreOutcomeTally } from './outcome-tally.ts';
@@ -147,7 +148,8 @@ export class DatabaseRestorer {
     this.#last = undefined;
     try {
       // The backup could not read the rest, and a line of it says so.
-      if (!document.damage && spool.length < document.attachments.reduce((sum, { length }) => sum + length, 0)) {
+      const length = document.attachments.reduce((sum, each) => sum + dataLengthOfAttachment(each), 0);
+      if (!document.damage && spool.length < length) {
         // The gaps of a backup do not decide the exit code of a restore of chosen documents.
         if (this.#options.ids !== undefined)
           this.#countOutcome(document.id, 'refused', 'The backup lacks an attachment.');
@@ -175,8 +177,13 @@ export class DatabaseRestorer {
 
   async #restore(batch: readonly PendingDocument[]): Promise<void> {
     const before = this.#isNew ? undefined : await this.#keepWrittenAnew(batch, await this.#predictOutcomes(batch));
-    if (!this.#options.isDryRun) await this.#olderStates.record(batch.filter((_, at) => isNeeded(before?.[at])));
-    const refusals = await this.#writeSound(batch, 'revisions', before);
+    const revisions = batch.map(toStandInIfLost);
+    if (!this.#options.isDryRun) await this.#olderStates.record(revisions.filter((_, at) => isNeeded(before?.[at])));
+    // A database that has the revision itself must not get its stand-in.
+    const joins = before?.map((each, at) =>
+      hasLostAttachment(batch[at]!) && !isNeeded(each) ? { ...each, isWithheld: true } : each,
+    );
+    const refusals = await this.#writeSound(revisions, 'revisions', joins);
     // A rule for conflicts may have resolved a conflict as soon as the revision was joined.
     const isContested = this.#options.revives && before?.some(({ outcome }) => outcome === 'conflict') === true;
     // After a switch of strategy, a forgotten deletion shows only when an old revision arrives.
@@ -199,6 +206,7 @@ export class DatabaseRestorer {
           ...document,
           ...wanted,
           text: backupRevisionToNewEditJson(document, wanted.present),
+          attachments: await attachmentsForEdit(this.#node, this.#path, document),
           origin: undefined,
         });
     }
@@ -233,13 +241,16 @@ export class DatabaseRestorer {
 
   /** Undefined unless the content is written as a new revision, after the one that the database shows. */
   #wantedEdit(
-    { isWinner }: BackupLeafRevision,
+    document: BackupLeafRevision,
     before: PredictedRestoreOutcome,
     after: PredictedRestoreOutcome,
   ): PredictedRestoreOutcome | undefined {
     const { overwrites, revives } = this.#options;
     if (revives && after.outcome === 'deleted') return { ...after, outcome: 'revived' };
-    if (!overwrites || !isWinner || (before.outcome !== 'newer' && before.outcome !== 'conflict')) return undefined;
+    const showsStandIn = before.isWithheld && before.present === standInRevisionOf(document.revision);
+    if (showsStandIn && !hasLostAttachment(document)) return { outcome: 'restored', present: before.present };
+    if (!overwrites || !document.isWinner || (before.outcome !== 'newer' && before.outcome !== 'conflict'))
+      return undefined;
     return { outcome: 'overwritten', present: (after.outcome === 'newer' ? after : before).present };
   }
 

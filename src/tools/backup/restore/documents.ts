@@ -11,6 +11,7 @@
  *     1502-x deleted, after 503   2-b                 deleted     2-b is withheld, because it would be a live branch
  *     1-z, written anew           2-b after 1-a       conflict    both are kept, and one of them is shown
  *     1-a, written anew           2-b after 1-a       kept        2-b is withheld; older-states.ts tells this from the first row
+ *     the stand-in of 2-b         2-b                 unchanged   2-b is withheld; see lost-attachments.ts
  */
 
 import type { RevisionPath } from '../../../core/document/document.ts';
@@ -19,6 +20,7 @@ import { requestJsonWithRetry } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import type { BackupDamage } from '../format/damage-finder.ts';
 import { type BackupLeafDocument, type BackupLeafMetadata, backupLeafFieldsPattern } from '../format/line-contents.ts';
+import { standInRevisionOf } from './lost-attachments.ts';
 
 export type DocumentRestoreOutcome =
   | 'restored'
@@ -80,7 +82,10 @@ export async function predictRestoreOutcomes(
   documents: readonly BackupLeafRevision[],
 ): Promise<readonly PredictedRestoreOutcome[]> {
   const revisionsById = new Map<string, string[]>();
-  for (const { id, revision } of documents) revisionsById.set(id, [...(revisionsById.get(id) ?? []), revision]);
+  for (const { attachments, id, revision } of documents) {
+    const standIn = attachments.length > 0 ? [standInRevisionOf(revision)] : [];
+    revisionsById.set(id, [...(revisionsById.get(id) ?? []), revision, ...standIn]);
+  }
   type Difference = Readonly<Record<string, { readonly missing: readonly string[] }>>;
   const revisions = Object.fromEntries(revisionsById);
   const difference = await requestJsonWithRetry<Difference>(node, 'POST', `${path}/_revs_diff`, revisions);
@@ -90,7 +95,14 @@ export async function predictRestoreOutcomes(
   const predictions: PredictedRestoreOutcome[] = [];
   for (const document of documents) {
     const winner = winners.get(document.id);
-    const isMissing = missingById.get(document.id)?.missing.includes(document.revision) === true;
+    const lacks = (revision: string) => missingById.get(document.id)?.missing.includes(revision) === true;
+    const isMissing = lacks(document.revision);
+    const standIn = isMissing && document.attachments.length > 0 ? standInRevisionOf(document.revision) : undefined;
+    if (standIn !== undefined && !lacks(standIn)) {
+      const outcome = outcomeOf({ ...document, revision: standIn }, winner, false);
+      predictions.push({ outcome, present: winner?.revision, isWithheld: true });
+      continue;
+    }
     const isDeletedSince = winner?.deleted === true && !revisionsById.get(document.id)!.includes(winner.revision);
     const isWithheld = isMissing && isDeletedSince && (await mayBeStemmedAncestor(node, path, document, winner));
     predictions.push({

@@ -9,6 +9,7 @@ import { requestJsonWithRetry } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import { formatCount, formatNameList } from '../../reporting/counts.ts';
 import type { RereadableBackupFile } from '../format/backup-file.ts';
+import { bucketCopyAdvice } from '../points/bucket-references.ts';
 import { type BackupSurvey, surveyBackup } from './backup-survey.ts';
 import type { RestoreOptions } from './options.ts';
 import { type CheckedBackup, hasDatabaseBeenWritten } from './target-survey.ts';
@@ -24,10 +25,10 @@ export async function checkRestorePreconditions(
 ): Promise<CheckedBackup> {
   const { database, replaces } = options;
   const survey = await surveyBackup(file, options);
-  const { damage, gaps, header, withFieldRules } = survey;
+  const { damage, gaps, header, lostAttachments, withFieldRules } = survey;
   const hasFieldRules = database === undefined ? withFieldRules.size > 0 : withFieldRules.has(database);
   if (hasFieldRules) await requireUpgraded(node, 'The setting fields', { mustKnowAll: replaces });
-  const checked = { header, gaps, damage, allNames: survey.names };
+  const checked = { header, gaps, damage, lostAttachments, allNames: survey.names };
   if (database === undefined) return { ...checked, names: await chooseDatabases(survey, node, options) };
   await requireRestorable(database, survey, node, options);
   return { ...checked, names: [database] };
@@ -53,13 +54,18 @@ async function chooseDatabases(
 /** For a restore of one database. @throws OptionsError */
 async function requireRestorable(
   database: string,
-  { chosen, conflictId, erased, gaps, hasUserFunction, names, unseen }: BackupSurvey,
+  { chosen, conflictId, erased, gaps, hasUserFunction, lostAttachments, names, unseen }: BackupSurvey,
   node: RunningNodeClient,
-  { as: target = database, replaces, revives }: RestoreOptions,
+  { as: target = database, replaces, revives, skipsDamaged }: RestoreOptions,
 ): Promise<void> {
   const [missing] = gaps.lacks(database);
   if (missing !== undefined && (chosen === undefined || unseen.size > 0 || replaces))
     throw new OptionsError(`The backup lacks ${missing}`);
+  const lost = lostAttachments.find((each) => each.database === database);
+  if (lost !== undefined && replaces && !skipsDamaged)
+    throw new OptionsError(
+      `${lost.description} --replace could delete its last copy, so nothing is restored. --overwrite keeps it, and --skip-damaged goes on without it. ${bucketCopyAdvice}`,
+    );
   if (chosen === undefined) throw noSuchDatabase(database, names);
   if (!revives && target === database) await requireSameAccount(node, erased, database);
   // An older node would let devices clear their copies, and would take no documents after the deletion.
@@ -86,18 +92,23 @@ function createdAgainReason(database: string, user: string): string {
 
 /** @param mustKnowAll for rules of fields, whose database could be deleted and then not be created again @throws OptionsError */
 async function requireUpgraded(node: RunningNodeClient, feature: string, { mustKnowAll = false } = {}): Promise<void> {
-  const { nodes } = await requestJsonWithRetry<ClusterOverview>(node, 'GET', '/_cluster/overview');
+  const overview = await requestJsonWithRetry<ClusterOverview>(node, 'GET', '/_cluster/overview');
+  const { older, unknown } = findNodesBeforeRelease(overview, '0.5.0');
+  if (older.length > 0) throw new OptionsError(`${feature} needs 0.5.0 on all nodes: upgrade ${older.join(', ')}.`);
+  if (mustKnowAll && unknown.length > 0)
+    throw new OptionsError(`${feature} needs 0.5.0 on all nodes, and there is no answer from ${unknown.join(', ')}.`);
+}
+
+export function findNodesBeforeRelease({ nodes }: ClusterOverview, needed: string) {
   // The leader will check the rules again, so its memory of a silent node counts.
   const remembered = (findLeaderStatus(nodes) ?? nodes.find(({ cluster }) => cluster)?.cluster)?.nodes;
   const [older, unknown]: [string[], string[]] = [[], []];
   for (const { cluster, name } of nodes) {
     const release = cluster?.version ?? remembered?.find((member) => member.name === name)?.release;
     if (release === undefined) unknown.push(name);
-    else if (isEarlierRelease(release, '0.5.0')) older.push(name);
+    else if (isEarlierRelease(release, needed)) older.push(name);
   }
-  if (older.length > 0) throw new OptionsError(`${feature} needs 0.5.0 on all nodes: upgrade ${older.join(', ')}.`);
-  if (mustKnowAll && unknown.length > 0)
-    throw new OptionsError(`${feature} needs 0.5.0 on all nodes, and there is no answer from ${unknown.join(', ')}.`);
+  return { older, unknown };
 }
 
 function noSuchDatabase(wanted: string, names: readonly string[]): OptionsError {

@@ -12,20 +12,23 @@ import {
   retryWhileUnavailable,
 } from '../../admin/running-node-client.ts';
 import { type BatchBisectionOptions, sendBisectingOnRefusal } from '../../files/batch-bisection.ts';
-import type { BackupAttachmentMetadata } from '../format/line-contents.ts';
+import { type BackupAttachmentMetadata, dataLengthOfAttachment } from '../format/line-contents.ts';
+import type { ClusterContentFinder } from '../points/bucket-references.ts';
 
 export const restoreBatchBytesMax = 4_000_000;
 export const restoreBatchDocumentsMax = 1_000;
 const pieceBytesMax = 4_194_304;
 /** When not even so few bytes arrive, the size is not the cause. */
 const pieceBytesMin = 1_024;
+/** A timer takes no longer time. */
+const timeoutMsMax = 2 ** 31 - 1;
 
 export interface RestorePayloadDocument {
   /** The document as JSON, without its attachments. */
   readonly text: string;
   readonly origin?: object | undefined;
   readonly attachments: readonly BackupAttachmentMetadata[];
-  /** The contents of the attachments, one after the other. A Blob is too long to go into JSON. */
+  /** The contents of the attachments that are neither in the bucket nor lost, one after the other. A Blob is too long to go into JSON. */
   readonly contents: Buffer | Blob;
 }
 
@@ -81,6 +84,10 @@ export class RestoreRequestSender {
     return answer;
   }
 
+  /** Has the node read a content from its bucket; see http/documents/restored-references.ts. @throws NodeAdminRequestError */
+  readonly inspect: ClusterContentFinder = (content) =>
+    this.#call('POST', asJson(JSON.stringify({ inspect: content })), content.length);
+
   /** Sends a request that changes nothing. @throws NodeAdminRequestError when the node is gone, or of an older release */
   async probe(): Promise<void> {
     await this.#post([], inline([], 'revisions'));
@@ -103,8 +110,7 @@ export class RestoreRequestSender {
 
   async #sendInPieces(document: RestorePayloadDocument, kind: WriteKind): Promise<readonly RestoreRefusalReason[]> {
     const contents: [string, readonly string[]][] = [];
-    for (const [at, content] of contentsOf(document).entries())
-      contents.push([document.attachments[at]!.name, await this.#putPieces(content)]);
+    for (const [name, content] of contentsOf(document)) contents.push([name, await this.#putPieces(content)]);
     const request = requestText([document], kind, follows, Object.fromEntries(contents));
     const pieces = await this.#putPieces(new Blob([request]));
     return this.#post([document], asJson(JSON.stringify({ pieces })));
@@ -126,15 +132,16 @@ export class RestoreRequestSender {
   }
 
   async #post(documents: readonly RestorePayloadDocument[], content: Blob): Promise<readonly RestoreRefusalReason[]> {
-    const rows = await this.#call<readonly RefusedRow[]>('POST', content);
+    const referenced = documents.flatMap(referencedAttachmentsOf).reduce((sum, { length }) => sum + length, 0);
+    const rows = await this.#call<readonly RefusedRow[]>('POST', content, referenced);
     const refusals = new Map(rows.map(({ error, place, reason }) => [place, `${error}: ${reason}`]));
     return documents.map((_, place) => refusals.get(place));
   }
 
-  /** Repeating is safe, because joining revisions twice changes nothing. */
-  async #call<Result>(method: 'PUT' | 'POST', content: Blob): Promise<Result> {
+  /** Repeating is safe, because joining revisions twice changes nothing. @param bucketBytes the node may have to read so many */
+  async #call<Result>(method: 'PUT' | 'POST', content: Blob, bucketBytes = 0): Promise<Result> {
     // A slow line needs a millisecond for a hundred bytes.
-    const timeoutMs = adminRequestTimeoutMs + Math.ceil(content.size / 100);
+    const timeoutMs = Math.min(adminRequestTimeoutMs + Math.ceil((content.size + bucketBytes) / 100), timeoutMsMax);
     try {
       return await retryWhileUnavailable(() =>
         this.#node.json<Result>(method, `${this.#path}/_restore`, { content, timeoutMs }),
@@ -174,7 +181,7 @@ function multipart(document: RestorePayloadDocument, kind: WriteKind): Blob {
   return new Blob(
     [
       `--${boundary}\r\nContent-Type: application/json\r\n\r\n${requestText([document], kind, follows)}`,
-      ...contentsOf(document).flatMap((content) => [`\r\n--${boundary}\r\n\r\n`, content]),
+      ...contentsOf(document).flatMap(([, content]) => [`\r\n--${boundary}\r\n\r\n`, content]),
       `\r\n--${boundary}--`,
     ],
     { type: `multipart/related; boundary="${boundary}"` },
@@ -185,13 +192,22 @@ function asJson(text: string): Blob {
   return new Blob([text], { type: 'application/json' });
 }
 
-function contentsOf({ attachments, contents }: RestorePayloadDocument): readonly Blob[] {
+function contentsOf({ attachments, contents }: RestorePayloadDocument): readonly (readonly [string, Blob])[] {
   const all = new Blob([contents]);
   let end = 0;
-  return attachments.map(({ length }) => {
+  return attachments.filter(hasData).map(({ length, name }) => {
     end += length;
-    return all.slice(end - length, end);
+    return [name, all.slice(end - length, end)];
   });
+}
+
+/** The others go as stubs. The node finds them in its bucket, or in the revision that an edit follows. */
+function hasData(attachment: BackupAttachmentMetadata): boolean {
+  return dataLengthOfAttachment(attachment) === attachment.length;
+}
+
+function referencedAttachmentsOf({ attachments }: RestorePayloadDocument): readonly BackupAttachmentMetadata[] {
+  return attachments.filter(({ blob }) => blob !== undefined);
 }
 
 function requestText(
@@ -200,10 +216,15 @@ function requestText(
   contentFields: AttachmentContentFields,
   contents?: object,
 ): string {
+  const references = documents.map((document) => {
+    const referenced = referencedAttachmentsOf(document);
+    return referenced.length > 0 ? Object.fromEntries(referenced.map((each) => [each.name, each])) : undefined;
+  });
   const others = {
     new_edits: kind === 'edits',
     reopens: kind === 'sides' || undefined,
     origins: documents.map(({ origin }) => origin),
+    references: references.some(Boolean) ? references : undefined,
     contents,
   };
   const docs = documents.map((document) => documentText(document, contentFields));
@@ -216,9 +237,11 @@ function documentText(document: RestorePayloadDocument, contentFields: Attachmen
   if (attachments.length === 0) return text;
   let end = 0;
   const fields = attachments.map((attachment) => {
-    const { content_type, length, name, revpos } = attachment;
-    end += length;
-    const value = { content_type, revpos, ...contentFields(document, attachment, end - length) };
+    const { content_type, digest, length, lost, name, revpos } = attachment;
+    end += dataLengthOfAttachment(attachment);
+    const value = hasData(attachment)
+      ? { content_type, revpos, ...contentFields(document, attachment, end - length) }
+      : { stub: true, digest, revpos: lost === undefined ? revpos : undefined };
     return `${JSON.stringify(name)}:${JSON.stringify(value)}`;
   });
   return `{"_attachments":{${fields.join(',')}},${text.slice(1)}`;

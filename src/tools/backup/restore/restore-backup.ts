@@ -4,15 +4,16 @@
  * later one. An overwrite then sets back the databases that were in use.
  */
 
+import { isSharedDatabaseSecurity } from '../../../server/sharing/rights.ts';
 import { perUserDatabaseTemplateName } from '../../../server/sharing/shared-database-names.ts';
 import { templatesDatabaseName } from '../../../storage/database/databases.ts';
 import { adminDatabaseUrlPath, fetchDatabaseSecurity } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import { formatCountWithNoun } from '../../reporting/counts.ts';
+import { removeAbandonedAttachmentSpools } from '../format/attachment-spool.ts';
 import type { RereadableBackupFile } from '../format/backup-file.ts';
 import type { BackupDamage } from '../format/damage-finder.ts';
 import type { BackupMissingDataTracker } from '../format/gap-tracker.ts';
-import { removeAbandonedAttachmentSpools } from './attachment-spool.ts';
 import { RestoreDamageGuard } from './damage-guard.ts';
 import { forEachDatabaseInBackup } from './database-lines.ts';
 import { DatabaseOverwriter } from './database-overwriter.ts';
@@ -38,6 +39,8 @@ export interface RestoreSummary {
   readonly gaps: BackupMissingDataTracker;
   /** Describes the writes that an overwrite could not see, because nodes did not answer. */
   readonly unseen: readonly string[];
+  /** A sentence for each attachment that the restore could not bring back. */
+  readonly lostAttachments: readonly string[];
 }
 
 /** @throws OptionsError, NodeAdminRequestError */
@@ -66,6 +69,7 @@ export async function restoreBackup(
     progress.print(options.undoAdvice);
     progress.print('The idempotency keys of undone writes stay used, so replay such writes with new keys.');
   }
+  if (options.replaces) await warnOfDevices(node, options);
   const restoreAll = async () => {
     if (restored.length > 1 && restored.includes(templatesDatabaseName)) await restoreUserTemplate(context);
     for (const round of orderInRounds(restored)) await restoreDatabases(round, context);
@@ -80,7 +84,20 @@ export async function restoreBackup(
   if (overwritten.length > 0)
     progress.print('Databases that were in use keep their rights, settings and local documents.');
   await options.rightsReport.checkRevivedAccounts(node);
-  return { gaps: backup.gaps, unseen };
+  const names = new Set(backup.names);
+  const lostAttachments = backup.lostAttachments.flatMap((each) => (names.has(each.database) ? each.description : []));
+  return { gaps: backup.gaps, unseen, lostAttachments };
+}
+
+/** A device's edit has the whole document, also the damage that it was made on. No node knows which devices will come back. */
+async function warnOfDevices(node: RunningNodeClient, { as, database, progress }: RestoreOptions): Promise<void> {
+  const name = as ?? database!;
+  const security = await fetchDatabaseSecurity(node, name);
+  if (security === undefined) return;
+  const edits = isSharedDatabaseSecurity(security) ? 'their unsent edits' : 'their own edits since the backup again';
+  progress.print(
+    `Warning: devices that sync ${name} will send ${edits}, and a PouchDB or a replication all that it has. Damage in those documents then comes back. --overwrite undoes it on devices too.`,
+  );
 }
 
 /** A dry run on the damaged databases shows whether this restore needs a damaged line. @throws OptionsError */

@@ -44,6 +44,8 @@ export interface CheckedBackup {
   readonly header: BackupHeader;
   readonly gaps: BackupMissingDataTracker;
   readonly damage: readonly BackupDamage[];
+  /** The attachments that a point refers to, and that no bucket has. Each description is a sentence. */
+  readonly lostAttachments: readonly { readonly database: string; readonly description: string }[];
   /** The databases to restore. */
   readonly names: readonly string[];
   readonly allNames: readonly string[];

@@ -43,7 +43,7 @@ export const restoreFlags = {
     help: "With points: read attachments from this copy of the nodes' bucket, a directory or s3://bucket/prefix.",
   },
   'skip-damaged': {
-    help: 'Go on without the documents whose body or attachment is damaged in the backup, and exit with 1.',
+    help: 'Go on without the documents whose body or attachment is damaged in the backup, and exit with 1.\nWith --replace, also go on without attachments that the bucket has lost.',
   },
   'dry-run': { help: 'Say what would change, and write nothing.' },
   abandon: {

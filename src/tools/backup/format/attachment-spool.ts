@@ -1,4 +1,4 @@
-/** Holds one document's attachments in memory or a temporary file, so that a restore can send its request again. */
+/** Holds one document's attachments in memory or a temporary file, so that a restore can read them again. */
 
 import { openAsBlob } from 'node:fs';
 import { appendFile, mkdtemp, readdir, rm } from 'node:fs/promises';

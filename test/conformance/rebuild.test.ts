@@ -1,0 +1,87 @@
+/** `tercet rebuild` gives the same cluster wherever it is interrupted. servers/seaweedfs.test.ts has real processes, a kill and a device. */
+
+import { randomBytes } from 'node:crypto';
+import { readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { openNode } from '../../src/node.ts';
+import { runBackupCommand } from '../../src/tools/cli/backup.ts';
+import { runRebuildCommand } from '../../src/tools/cli/rebuild.ts';
+import { sizeOfRun } from '../runner/cases.ts';
+import { runOn, wayTo } from './backup-commands.ts';
+import { ask } from './node-requests.ts';
+import { openWorld } from './replication-world.ts';
+
+const files = openWorld();
+afterAll(() => files.close());
+
+const headers = { authorization: `Basic ${btoa('root:word')}` };
+const photo = randomBytes(300_000);
+
+async function openEmpty(attachments: string) {
+  const access = { admins: { root: 'word' }, secret: 'the secret of the cluster', passwordIterations: 10 };
+  const node = await openNode({ ...access, attachments, memory: true, listen: '127.0.0.1:0', logLevel: 'silent' });
+  onTestFinished(() => node.close());
+  const call = async (line: string, body?: object) => (await ask(node, line, body, headers)).json;
+  await expect.poll(async () => (await call('GET /_users')).db_name).toBe('_users');
+  return { node, call };
+}
+
+async function lostCluster() {
+  const [bucket, points] = [await files.directory(), await files.directory()];
+  const { call, node } = await openEmpty(bucket);
+  await call('PUT /shop');
+  await call('PUT /shop/lamp', { price: 5, _attachments: { photo: { data: photo.toString('base64') } } });
+  expect((await runOn(points, runBackupCommand, node)).code).toBe(0);
+  const contents = () => readdir(join(bucket, 'contents'));
+  return { bucket, call, contents, node, points };
+}
+
+test('a rebuild that is interrupted at any request ends when it runs again, and no sweep can take its objects meanwhile', async () => {
+  const { bucket, contents, node: lost, points } = await lostCluster();
+  await lost.close();
+  const before = await contents();
+  for (let [passing, isWhole] = [0, false]; !isWhole; passing += sizeOfRun(6, 1)) {
+    const { call, node } = await openEmpty(bucket);
+    let requests = 0;
+    const isLost = { test: () => requests++ >= passing } as unknown as RegExp;
+    const way = await wayTo(node, async (answer, out) => out.write(Buffer.from(await answer.arrayBuffer())), isLost);
+    const first = await runOn(points, runRebuildCommand, way);
+    isWhole = first.code === 0;
+    expect([0, 1], first.text).toContain(first.code);
+    const stateOfBucket = async () => (await call('GET /_cluster/overview')).nodes[0].health.bucket.state;
+    if ((await stateOfBucket()) !== 'foreign') expect((await call('GET /_backup/targets')).targets).toHaveLength(1);
+
+    const said = isWhole ? 'nothing to rebuild' : 'The cluster is rebuilt.';
+    expect(await runOn(points, runRebuildCommand, node)).toEqual({ code: 0, text: expect.stringContaining(said) });
+    const restored = Buffer.from(await (await node.fetch('/shop/lamp/photo', { headers })).arrayBuffer());
+    expect([restored.equals(photo), await contents(), await stateOfBucket()]).toEqual([true, before, 'active']);
+    expect(await runOn(points, runBackupCommand, node)).toEqual({
+      code: 0,
+      text: expect.stringContaining('changes of'),
+    });
+    await node.close();
+  }
+}, 120_000);
+
+test('a rebuild names a lost photo, and still ends', async () => {
+  const { bucket, points } = await lostCluster();
+  await rm(join(bucket, 'contents'), { recursive: true });
+  const { call, node } = await openEmpty(bucket);
+  expect(await runOn(points, runRebuildCommand, node)).toEqual({
+    code: 3,
+    text: expect.stringMatching(/"photo" of the document "lamp".*full point.*rebuilt, without/s),
+  });
+  expect(await call('GET /shop/lamp')).toMatchObject({ price: 5 });
+});
+
+test('a rebuild leaves a cluster alone that has points, and takes no bucket for a mistyped target', async () => {
+  const { bucket, call, node, points } = await lostCluster();
+  await call('DELETE /shop');
+  expect(await runOn(points, runRebuildCommand, node)).toEqual({ code: 0, text: expect.stringContaining('nothing') });
+  await expect(runOn((await lostCluster()).points, runRebuildCommand, node)).rejects.toThrow('is no new cluster');
+  expect(await call('GET /shop')).toMatchObject({ error: 'not_found' });
+  const empty = await openEmpty(bucket);
+  await expect(runOn(await files.directory(), runRebuildCommand, empty.node)).rejects.toThrow('has no points');
+  expect(await readdir(join(bucket, 'owner'))).toHaveLength(1);
+});
