@@ -159,6 +159,21 @@ test.each(['--overwrite', '--overwrite --document lamp --document desk'])(
   },
 );
 
+test.each(['', ' --overwrite --other-cluster'])(
+  'an older state keeps its own copy of a lost photo: restore%s',
+  async (flag) => {
+    const { change, losePhoto, points, read, restore, world } = await shopWithPoint();
+    const other = await openCluster(await files.directory());
+    await restore('--database shop', other.nodes[0]);
+    await change('shop/lamp', { price: 6 });
+    await runOn(points, runBackupCommand, world.nodes[0]!);
+    await losePhoto();
+    expect(await restore(`--database shop${flag}`, other.nodes[0])).toEqual(namesPhoto);
+    expect(await other.must('root', 'GET /shop/lamp?conflicts=true')).toEqual(await read('shop/lamp'));
+    expect(await other.has('/shop/lamp/photo', photo)).toBe(true);
+  },
+);
+
 test('a second overwrite writes nothing for a lost photo', async () => {
   const { change, losePhoto, read, restore } = await shopWithPoint();
   await losePhoto();

@@ -224,7 +224,10 @@ test('a node that is down costs only the data that it alone holds, and the backu
   // The earlier backup brings back a database whose only owner is lost for good.
   await world.must('root', `DELETE /_cluster/nodes/${lost.name}?force=true`);
   const replaced = await runOn(file, runRestoreCommand, other, '--database', missing[0]!, '--replace');
-  expect(replaced).toEqual({ code: 0, text: `${missing[0]}: 1 restored\n` });
+  expect(replaced).toEqual({
+    code: 0,
+    text: expect.stringMatching(`^Warning: devices.*\n${missing[0]}: 1 restored\n$`),
+  });
   await world.must('root', `GET /${missing[0]}/cart`);
 }, 90_000);
 

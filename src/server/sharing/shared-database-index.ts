@@ -45,6 +45,11 @@ export class SharedDatabaseIndex {
     return entry?.security && entry.template;
   }
 
+  /** Undefined for a database that is not shared. A damaged one has the rights that were last read. */
+  securityOf(database: string): SecurityObject | undefined {
+    return this.#entries.get(database)?.security;
+  }
+
   titleOf(database: string): string | undefined {
     return sharedDatabaseTitleOf(this.#entries.get(database)?.security);
   }
@@ -82,7 +87,7 @@ export class SharedDatabaseIndex {
     // A node may keep the remains of a deleted database for an admin, under a longer name of the same form.
     const isOfCluster = this.#databases.replication(name).reference !== undefined;
     this.#unreadable.delete(name);
-    const security = isOfCluster ? this.#securityOf(name, entry) : undefined;
+    const security = isOfCluster ? this.#readSecurity(name, entry) : undefined;
     if (security !== entry.security) this.#replace(name, entry, security);
     if (isOfCluster) return;
     this.#entries.delete(name);
@@ -105,7 +110,7 @@ export class SharedDatabaseIndex {
   }
 
   /** A database that the disk has damaged, or that is being replaced, keeps the rights that were last read. */
-  #securityOf(name: string, entry: Entry): SecurityObject | undefined {
+  #readSecurity(name: string, entry: Entry): SecurityObject | undefined {
     try {
       const security = this.#databases.get(name).security();
       return isSharedDatabaseSecurity(security) ? security : undefined;

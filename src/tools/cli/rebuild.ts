@@ -5,7 +5,7 @@ import { systemClock } from '../../core/runtime/system-clock.ts';
 import { ObjectStoreError } from '../../storage/objects/object-store.ts';
 import { openObjectStore } from '../../storage/objects/open-object-store.ts';
 import { NodeAdminRequestError } from '../admin/running-node-client.ts';
-import { beginRebuild, endRebuild, needsNoRebuild, ownBucket } from '../backup/restore/rebuild-steps.ts';
+import { beginRebuild, endRebuild, needsNoRebuild, ownBucket } from '../backup/rebuild/rebuild-steps.ts';
 import { runBackupOnPoints } from './backup-points.ts';
 import { nodeConnectionFlags } from './input/connection-flags.ts';
 import { type CliFlagTable, formatCommandHelp } from './input/flags.ts';

@@ -28,7 +28,7 @@ import {
   type DocumentRestoreOutcome,
   toBackupLeafRevision,
 } from './documents.ts';
-import { attachmentsForEdit, toStandInIfLost, withoutLostAttachments } from './lost-attachments.ts';
+import { restorableAttachments, toStandInIfLost, withoutLostAttachments } from './lost-attachments.ts';
 import { OlderStates } from './older-states.ts';
 import type { RestoreOptions } from './options.ts';
 import { type DatabaseRestoreResult, RestoreOutcomeTally } from './outcome-tally.ts';
@@ -189,11 +189,12 @@ export class DatabaseOverwriter {
   async #attempt(documents: readonly PendingDocument[], isFirst: boolean): Promise<readonly PendingDocument[]> {
     const { guard, isDryRun, revives } = this.#options;
     const [joins, edits, sides]: [Write[], Write[], Write[]] = [[], [], []];
+    const joined: BackupLeafRevision[] = [];
     const again = new Set<PendingDocument>();
     const hasConflictRule = documents.some((each) => losersOf(each).length > 0) && (await this.#hasConflictRule());
     for (const [at, present] of (await this.#fetchPresent(documents)).entries()) {
       const document = documents[at]!;
-      const leaves = await this.#leavesForEdits(document);
+      const leaves = await this.#restorableLeaves(document);
       const plan = planDocumentOverwrite(leaves, present, {
         hasConflictRule,
         mayJoin: isFirst,
@@ -210,8 +211,11 @@ export class DatabaseOverwriter {
       document.refusal = undefined;
       if (isFirst && keepsSharedTypes(document, present)) this.#keptSharedTypes.add(document.id);
       if (isDryRun) continue;
-      for (const leaf of plan.joinsRevisions ? document.leaves : [])
-        joins.push([document, await payloadOf(toStandInIfLost(leaf))]);
+      for (const [rank, leaf] of plan.joinsRevisions ? document.leaves.entries() : []) {
+        const revision = toStandInIfLost(leaf, leaves[rank]!.attachments);
+        joined.push(revision);
+        joins.push([document, await payloadOf(revision)]);
+      }
       for (const edit of plan.edits)
         edits.push([document, await this.#payloadOfEdit({ ...document, leaves }, edit, present)]);
       const reopened = leaves.filter((leaf) => plan.reopens?.has(leaf));
@@ -222,7 +226,7 @@ export class DatabaseOverwriter {
         for (const [rank, leaf] of reopened.entries())
           sides.push([document, await payloadOf({ ...leaf, ...reopenSide(leaf, rank) })]);
     }
-    await this.#olderStates.record([...new Set(joins.flatMap(([{ leaves }]) => leaves))].map(toStandInIfLost));
+    await this.#olderStates.record(joined);
     await this.#write(joins, 'revisions');
     await this.#write(edits, 'edits');
     await this.#write(
@@ -234,9 +238,9 @@ export class DatabaseOverwriter {
   }
 
   /** The plan compares what an edit can bring back, so a repeated overwrite writes nothing. */
-  async #leavesForEdits({ leaves: [winner, ...others] }: PendingDocument): Promise<SpooledLeaf[]> {
+  async #restorableLeaves({ leaves: [winner, ...others] }: PendingDocument): Promise<SpooledLeaf[]> {
     if (winner === undefined) return [];
-    const attachments = await attachmentsForEdit(this.#node, adminDatabaseUrlPath(this.#options.name), winner);
+    const attachments = await restorableAttachments(this.#node, adminDatabaseUrlPath(this.#options.name), winner);
     return [{ ...winner, attachments }, ...others.map(withoutLostAttachments)];
   }
 

@@ -25,7 +25,7 @@ import {
   toBackupLeafRevision,
 } from './documents.ts';
 import type { RestoreJournal } from './journal.ts';
-import { attachmentsForEdit, hasLostAttachment, standInRevisionOf, toStandInIfLost } from './lost-attachments.ts';
+import { hasLostAttachment, restorableAttachments, standInRevisionOf, toStandInIfLost } from './lost-attachments.ts';
 import { OlderStates } from './older-states.ts';
 import type { RestoreOptions } from './options.ts';
 import { type DatabaseRestoreResult, RestoreOutcomeTally } from './outcome-tally.ts';
@@ -177,7 +177,13 @@ export class DatabaseRestorer {
 
   async #restore(batch: readonly PendingDocument[]): Promise<void> {
     const before = this.#isNew ? undefined : await this.#keepWrittenAnew(batch, await this.#predictOutcomes(batch));
-    const revisions = batch.map(toStandInIfLost);
+    const revisions: PendingDocument[] = [];
+    for (const [at, leaf] of batch.entries()) {
+      const followsShown = before?.[at]?.outcome === 'restored' && hasLostAttachment(leaf);
+      revisions.push(
+        toStandInIfLost(leaf, followsShown ? await restorableAttachments(this.#node, this.#path, leaf) : undefined),
+      );
+    }
     if (!this.#options.isDryRun) await this.#olderStates.record(revisions.filter((_, at) => isNeeded(before?.[at])));
     // A database that has the revision itself must not get its stand-in.
     const joins = before?.map((each, at) =>
@@ -206,7 +212,7 @@ export class DatabaseRestorer {
           ...document,
           ...wanted,
           text: backupRevisionToNewEditJson(document, wanted.present),
-          attachments: await attachmentsForEdit(this.#node, this.#path, document),
+          attachments: await restorableAttachments(this.#node, this.#path, document),
           origin: undefined,
         });
     }

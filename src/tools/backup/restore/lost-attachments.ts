@@ -29,9 +29,12 @@ export function standInRevisionOf(revision: string): string {
   return `${generation}-${(BigInt(`0x${start}`) - 1n).toString(16).padStart(18, '0')}${flags}`;
 }
 
-/** A leaf with all its attachments stays as it is. */
-export function toStandInIfLost<Given extends Leaf>(leaf: Given): Given {
-  if (!hasLostAttachment(leaf)) return leaf;
+/** A leaf stays as it is if all its attachments can be had. */
+export function toStandInIfLost<Given extends Leaf>(
+  leaf: Given,
+  attachments = withoutLostAttachments(leaf).attachments,
+): Given {
+  if (attachments.length === leaf.attachments.length) return leaf;
   const revision = standInRevisionOf(leaf.revision);
   const text = leaf.text.replace(backupLeafFieldsPattern, (head) => {
     const fields = JSON.parse(`${head}}`) as { _rev: string; readonly _revisions: { readonly ids: string[] } };
@@ -39,7 +42,7 @@ export function toStandInIfLost<Given extends Leaf>(leaf: Given): Given {
     fields._revisions.ids[0] = revision.slice(revision.indexOf('-') + 1);
     return JSON.stringify(fields).slice(0, -1);
   });
-  return { ...withoutLostAttachments(leaf), revision, path: [revision, ...leaf.path.slice(1)], text };
+  return { ...leaf, attachments, revision, path: [revision, ...leaf.path.slice(1)], text };
 }
 
 export function withoutLostAttachments<Given extends Leaf>(leaf: Given): Given {
@@ -47,10 +50,10 @@ export function withoutLostAttachments<Given extends Leaf>(leaf: Given): Given {
 }
 
 /**
- * The attachments for an edit. A lost one stays where the document still has it, because the node may have other objects for it, or
+ * The attachments for a revision that follows the shown one. A lost one stays where the document still has it, because the node may have other objects for it, or
  * the operator may put the lost ones back. @param path that of the database
  */
-export async function attachmentsForEdit(node: RunningNodeClient, path: string, leaf: Leaf) {
+export async function restorableAttachments(node: RunningNodeClient, path: string, leaf: Leaf) {
   if (!hasLostAttachment(leaf)) return leaf.attachments;
   type Shown = { readonly _attachments?: Readonly<Record<string, { readonly digest: string }>> };
   const shown = await ignoreNotFound(requestJsonWithRetry<Shown>(node, 'GET', `${path}/${documentUrlPath(leaf.id)}`));

@@ -1,7 +1,7 @@
 /**
  * What `tercet rebuild` does before and after its restore. Each step may be repeated, so a killed command begins again at the top:
  *
- *     mark the rebuild ─► expect points ─► own the bucket ─► restore ─► store a full point ─► remove the mark
+ *     write a marker ─► expect points ─► own the bucket ─► restore ─► store a full point ─► remove the marker
  *
  * 1. The cluster knows the target before it owns the bucket. So no sweep deletes the objects that only the points name.
  * 2. The first point of the new cluster follows the end of the restore. So the newest point never has half of the data.
@@ -24,12 +24,12 @@ import type { FoundPoint } from '../points/find-point.ts';
 import { formatPointTime, isCompletePoint } from '../points/manifest.ts';
 
 /** No backup has the local documents with this prefix. */
-const markPath = `/_users/${restoredRevisionsIdPrefix}rebuilding`;
+const markerPath = `/_users/${restoredRevisionsIdPrefix}rebuilding`;
 
 /** Whether the cluster is the one that has made the points, or a rebuild has ended. @throws OptionsError for a cluster with other points */
 export async function needsNoRebuild(node: RunningNodeClient, location: string): Promise<boolean> {
   const targets = (await retryWhileUnavailable(() => fetchBackupTargets(node))).map(({ target }) => target);
-  if (targets.length === 0 || (await ignoreNotFound(requestJsonWithRetry(node, 'GET', markPath)))) return false;
+  if (targets.length === 0 || (await ignoreNotFound(requestJsonWithRetry(node, 'GET', markerPath)))) return false;
   if (targets.includes(location)) return true;
   throw new OptionsError(
     `${node.url} is no new cluster: it stores points in ${targets.join(', ')}. "tercet restore" brings a backup into a cluster that is in use.`,
@@ -38,7 +38,7 @@ export async function needsNoRebuild(node: RunningNodeClient, location: string):
 
 /** From now on, status and alerts say that points are overdue until the backup command runs again. */
 export async function beginRebuild(node: RunningNodeClient, { archive, manifests }: FoundPoint): Promise<void> {
-  await requestJsonWithRetry(node, 'PUT', markPath, {});
+  await requestJsonWithRetry(node, 'PUT', markerPath, {});
   const last = manifests.at(-1)!;
   const target: BackupTarget = {
     target: archive.store.location,
@@ -50,7 +50,7 @@ export async function beginRebuild(node: RunningNodeClient, { archive, manifests
 }
 
 export async function endRebuild(node: RunningNodeClient): Promise<void> {
-  await ignoreNotFound(requestJsonWithRetry(node, 'DELETE', markPath));
+  await ignoreNotFound(requestJsonWithRetry(node, 'DELETE', markerPath));
 }
 
 /** Resolves when every node uses the bucket, because any other one would copy attachments to its disk. @throws NodeAdminRequestError */
