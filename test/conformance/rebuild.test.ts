@@ -1,7 +1,7 @@
 /** `tercet rebuild` gives the same cluster wherever it is interrupted. servers/seaweedfs.test.ts has real processes, a kill and a device. */
 
 import { randomBytes } from 'node:crypto';
-import { readdir, rm } from 'node:fs/promises';
+import { cp, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { openNode } from '../../src/node.ts';
@@ -63,6 +63,20 @@ test('a rebuild that is interrupted at any request ends when it runs again, and 
     await node.close();
   }
 }, 120_000);
+
+test('a rebuild takes an earlier point, and the objects in a copy of the lost bucket', async () => {
+  const { bucket, call, contents, node, points } = await lostCluster();
+  const [at, before, copy] = [new Date().toISOString(), await contents(), await files.directory()];
+  await call('DELETE /shop');
+  await runOn(points, runBackupCommand, node);
+  await node.close();
+  await cp(bucket, copy, { recursive: true });
+  await rm(join(bucket, 'contents'), { recursive: true });
+  const next = await openEmpty(copy);
+  expect(await runOn(points, runRebuildCommand, next.node, '--at', at)).toMatchObject({ code: 0 });
+  const restored = Buffer.from(await (await next.node.fetch('/shop/lamp/photo', { headers })).arrayBuffer());
+  expect([restored.equals(photo), await readdir(join(copy, 'contents'))]).toEqual([true, before]);
+});
 
 test('a rebuild names a lost photo, and still ends', async () => {
   const { bucket, points } = await lostCluster();
