@@ -18,9 +18,9 @@ import {
 import { adminDatabaseUrlPath, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import { formatCountWithNoun, formatNameList } from '../../reporting/counts.ts';
+import { RestoreAttachmentSpool } from '../format/attachment-spool.ts';
 import { type BackupLeafMetadata, readBackupLineContent } from '../format/line-contents.ts';
 import type { BackupDatabaseHeader, BackupLine, BackupReplicationSettings } from '../format/lines.ts';
-import { RestoreAttachmentSpool } from './attachment-spool.ts';
 import type { RestoreDamageGuard } from './damage-guard.ts';
 import {
   type BackupLeafRevision,
@@ -28,6 +28,7 @@ import {
   type DocumentRestoreOutcome,
   toBackupLeafRevision,
 } from './documents.ts';
+import { restorableAttachments, toStandInIfLost, withoutLostAttachments } from './lost-attachments.ts';
 import { OlderStates } from './older-states.ts';
 import type { RestoreOptions } from './options.ts';
 import { type DatabaseRestoreResult, RestoreOutcomeTally } from './outcome-tally.ts';
@@ -188,11 +189,13 @@ export class DatabaseOverwriter {
   async #attempt(documents: readonly PendingDocument[], isFirst: boolean): Promise<readonly PendingDocument[]> {
     const { guard, isDryRun, revives } = this.#options;
     const [joins, edits, sides]: [Write[], Write[], Write[]] = [[], [], []];
+    const joined: BackupLeafRevision[] = [];
     const again = new Set<PendingDocument>();
     const hasConflictRule = documents.some((each) => losersOf(each).length > 0) && (await this.#hasConflictRule());
     for (const [at, present] of (await this.#fetchPresent(documents)).entries()) {
       const document = documents[at]!;
-      const plan = planDocumentOverwrite(document.leaves, present, {
+      const leaves = await this.#restorableLeaves(document);
+      const plan = planDocumentOverwrite(leaves, present, {
         hasConflictRule,
         mayJoin: isFirst,
         revivesPurged: revives,
@@ -208,9 +211,14 @@ export class DatabaseOverwriter {
       document.refusal = undefined;
       if (isFirst && keepsSharedTypes(document, present)) this.#keptSharedTypes.add(document.id);
       if (isDryRun) continue;
-      for (const leaf of plan.joinsRevisions ? document.leaves : []) joins.push([document, await payloadOf(leaf)]);
-      for (const edit of plan.edits) edits.push([document, await this.#payloadOfEdit(document, edit, present)]);
-      const reopened = document.leaves.filter((leaf) => plan.reopens?.has(leaf));
+      for (const [rank, leaf] of plan.joinsRevisions ? document.leaves.entries() : []) {
+        const revision = toStandInIfLost(leaf, leaves[rank]!.attachments);
+        joined.push(revision);
+        joins.push([document, await payloadOf(revision)]);
+      }
+      for (const edit of plan.edits)
+        edits.push([document, await this.#payloadOfEdit({ ...document, leaves }, edit, present)]);
+      const reopened = leaves.filter((leaf) => plan.reopens?.has(leaf));
       // An edit without a base may make a first revision, which would lose against a reopened side.
       const mustWait = reopened.length > 0 && plan.edits.some(({ base }) => base === undefined);
       if (plan.joinsRevisions || mustWait) again.add(document);
@@ -218,7 +226,7 @@ export class DatabaseOverwriter {
         for (const [rank, leaf] of reopened.entries())
           sides.push([document, await payloadOf({ ...leaf, ...reopenSide(leaf, rank) })]);
     }
-    await this.#olderStates.record([...new Set(joins.flatMap(([{ leaves }]) => leaves))]);
+    await this.#olderStates.record(joined);
     await this.#write(joins, 'revisions');
     await this.#write(edits, 'edits');
     await this.#write(
@@ -227,6 +235,13 @@ export class DatabaseOverwriter {
     );
     const refused = documents.filter(({ outcome, refusal }) => refusal !== undefined && outcome !== 'refused');
     return [...new Set([...again, ...refused])];
+  }
+
+  /** The plan compares what an edit can bring back, so a repeated overwrite writes nothing. */
+  async #restorableLeaves({ leaves: [winner, ...others] }: PendingDocument): Promise<SpooledLeaf[]> {
+    if (winner === undefined) return [];
+    const attachments = await restorableAttachments(this.#node, adminDatabaseUrlPath(this.#options.name), winner);
+    return [{ ...winner, attachments }, ...others.map(withoutLostAttachments)];
   }
 
   async #payloadOfEdit(
