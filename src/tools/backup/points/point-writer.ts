@@ -321,7 +321,7 @@ export class PointWriter {
 
 function anotherClusterError({ location }: ObjectStore, difference: string): OptionsError {
   return new OptionsError(
-    `${location} has the points of another cluster (${difference}): name another target. If this cluster replaces that one, restore it first, and then run the command once with --full.`,
+    `${location} has the points of another cluster (${difference}): name another target. If this cluster replaces that one, run "tercet rebuild" first, or else this command once with --full.`,
   );
 }
 
