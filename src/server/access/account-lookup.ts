@@ -3,6 +3,7 @@
 import type { JsonObject } from '../../core/document/json/json-values.ts';
 import { BoundedMap } from '../../core/runtime/bounded-map.ts';
 import type { DocumentRevision } from '../../storage/database/model.ts';
+import { cacheKeyOfRevision } from '../../storage/database/reading/revision-cache-key.ts';
 import type { KeyRing } from './key-ring.ts';
 import { type LoginAccount, sessionTagsOfHash } from './login-account.ts';
 import { passwordHashFromFields } from './password.ts';
@@ -28,7 +29,7 @@ export function createAccountLookup({ admins, loginKeys, readUser }: AccountLook
       if (admin !== undefined) return admin;
       const stored = readUser(`${userDocumentIdPrefix}${name}`);
       const cached = users.get(name);
-      if (cached !== undefined && cached.state === stored?.revision) return cached;
+      if (cached !== undefined && stored !== undefined && cached.state === cacheKeyOfRevision(stored)) return cached;
       const account = stored && userAccount(name, stored, loginKeys);
       if (account === undefined) users.delete(name);
       else users.set(name, account);
@@ -43,5 +44,12 @@ function userAccount(name: string, stored: DocumentRevision, loginKeys: KeyRing)
   if (hash === undefined || document.name !== name) return undefined;
   const roles = Array.isArray(document.roles) ? document.roles : [];
   const sessionTags = sessionTagsOfHash(loginKeys, hash);
-  return { name, roles: roles.filter(isGrantableRole), isAdmin: false, hash, state: stored.revision, sessionTags };
+  return {
+    name,
+    roles: roles.filter(isGrantableRole),
+    isAdmin: false,
+    hash,
+    state: cacheKeyOfRevision(stored),
+    sessionTags,
+  };
 }

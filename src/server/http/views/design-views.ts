@@ -10,6 +10,7 @@ import type {
 } from '../../../replication/services/indexes.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { DocumentRevision } from '../../../storage/database/model.ts';
+import { cacheKeyOfRevision } from '../../../storage/database/reading/revision-cache-key.ts';
 import {
   mangoDesignDocumentLanguage,
   mangoIndexDefinitionOf,
@@ -32,7 +33,7 @@ export interface DesignDocumentViews {
 }
 
 interface CachedDesign {
-  readonly revision: string;
+  readonly key: string;
   readonly views: Promise<DesignDocumentViews>;
 }
 
@@ -45,10 +46,11 @@ export async function loadDesignDocumentViews(database: Database, name: string):
   if (outcome.kind !== 'found') throw failure('not_found', outcome.kind);
   const designs = cache.get(database) ?? new Map<string, CachedDesign>();
   const before = designs.get(name);
-  if (before?.revision === outcome.document.revision) return before.views;
+  const key = cacheKeyOfRevision(outcome.document);
+  if (before?.key === key) return before.views;
   const views = readViews(database, outcome.document);
   if (designs.size === designsMax) designs.clear();
-  cache.set(database, designs.set(name, { revision: outcome.document.revision, views }));
+  cache.set(database, designs.set(name, { key, views }));
   return views.catch((error: unknown) => {
     designs.delete(name);
     throw error;

@@ -19,6 +19,7 @@ import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import { TimeLimitedSelector } from '../../../core/selectors/time-limited-selector.ts';
 import type { DesignDocumentIndexes, IndexDefinition } from '../../../replication/services/indexes.ts';
 import type { Database } from '../../../storage/database/database.ts';
+import { cacheKeyOfRevision } from '../../../storage/database/reading/revision-cache-key.ts';
 import type { Caller } from '../caller.ts';
 import { ownJsonField, requireJsonObject } from '../json-arguments.ts';
 import { type MangoSortSpec, parseMangoSortSpec } from './request-fields.ts';
@@ -31,7 +32,7 @@ export interface StoredMangoIndex extends MangoIndex {
 }
 
 interface CachedDesign {
-  readonly revision: string;
+  readonly key: string;
   readonly definitions: DesignDocumentIndexes;
   readonly indexes: readonly StoredMangoIndex[];
 }
@@ -51,11 +52,12 @@ export async function loadMangoIndexes(database: Database): Promise<readonly Sto
   const before = cache.get(database);
   if (before?.designChanges === designChanges) return before.indexes;
   const now = new Map<string, CachedDesign>();
-  const range = { startKey: '_design/', endKey: '_design0', inclusiveEnd: false };
+  const range = { startKey: '_design/', endKey: '_design0', inclusiveEnd: false, includeDocuments: true };
   for await (const rows of database.allDocuments(range)) {
-    for (const { id, revision } of rows) {
-      const design = before?.designs.get(id);
-      now.set(id, design?.revision === revision ? design : toCachedDesign(revision, await readIndexes(database, id)));
+    for (const { document, id } of rows) {
+      if (document === undefined) continue;
+      const [design, key] = [before?.designs.get(id), cacheKeyOfRevision(document)];
+      now.set(id, design?.key === key ? design : toCachedDesign(key, await readIndexes(database, id)));
     }
   }
   const indexes = [...now.values()].flatMap((design) => design.indexes);
@@ -79,8 +81,8 @@ export function cachedIndexDefinitionsOf(database: Database, design: string): De
   return cache.get(database)?.designs.get(design)?.definitions;
 }
 
-function toCachedDesign(revision: string, indexes: readonly StoredMangoIndex[]): CachedDesign {
-  return { revision, indexes, definitions: indexes.map(mangoIndexDefinitionOf) };
+function toCachedDesign(key: string, indexes: readonly StoredMangoIndex[]): CachedDesign {
+  return { key, indexes, definitions: indexes.map(mangoIndexDefinitionOf) };
 }
 
 async function readIndexes(database: Database, design: string): Promise<readonly StoredMangoIndex[]> {
