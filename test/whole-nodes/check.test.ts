@@ -183,6 +183,42 @@ describe.each(setups)('$strategy, regions $regions', ({ regions, strategy }) => 
       for (const host of others) expect(await shop.shownAt(host)).toEqual(healthy);
     }));
 
+  it('a repaired design document or account is in force at once', () =>
+    expectToHoldOn(regions, async (world) => {
+      const shop = await Shop.create(world, `strategy=${strategy}`);
+      const [healthy, odd] = world.cluster.members;
+      await shop.put('lamp', { price: 100, shade: 'red' });
+      await shop.put('_design/shop', { views: { prices: { map: 'function (doc) { emit(doc.price); }' } } });
+      const byColour = { map: { fields: { colour: 'asc' } }, options: { def: { fields: ['colour'] } } };
+      await shop.put('_design/find', { language: 'query', views: { by: byColour } });
+      const account = { name: 'ida', password: 'secret', roles: ['guest'], type: 'user' };
+      await world.insist('admin', 'PUT /_users/org.couchdb.user:ida', account);
+      await Operator.of(world).untilCalm();
+      await shop.changeBytes(odd!, 'doc.price', 'doc.shade');
+      await shop.changeBytes(odd!, '"colour":', '"colors":');
+      await shop.changeBytes(odd!, '"guest"', '"owner"');
+      const inForceAt = async (host: Host) => ({
+        rows: (await shop.shownAt(host)).indexed,
+        indexes: (await world.ask('admin', host, 'GET /shop/_index?consistency=eventual')).json,
+        roles: (await world.ask('admin', host, 'POST /_session', account)).json.roles,
+      });
+      const right = await inForceAt(healthy!);
+      for (const [part, shown] of Object.entries(await inForceAt(odd!))) expect(right).not.toHaveProperty(part, shown);
+      expect((await shop.repair()).code).toBe(0);
+      await Operator.of(world).untilCalm();
+      expect(await inForceAt(odd!)).toEqual(right);
+    }));
+
+  it('an attachment with another type is repaired from the majority', () =>
+    expectToHoldOn(regions, async (world) => {
+      const shop = await Shop.create(world, `strategy=${strategy}`);
+      await shop.put('photo', { _attachments: { scan: { content_type: 'image/png', data: btoa('pixels') } } });
+      const [odd, healthy] = world.cluster.members;
+      await shop.changeBytes(odd!, 'image/png', 'image/gif');
+      expect(await shop.repair()).toMatchObject({ code: 0, printed: expect.stringContaining('Right: n2, n3.') });
+      expect(await shop.shownAt(odd!)).toEqual(await shop.shownAt(healthy!));
+    }));
+
   it('a silent node is a gap, and prevents a repair', () =>
     expectToHoldOn(regions, async (world) => {
       const shop = await Shop.create(world, `strategy=${strategy}`);
@@ -199,6 +235,24 @@ describe.each(setups)('$strategy, regions $regions', ({ regions, strategy }) => 
       expect((await shop.repair()).code).toBe(0);
     }));
 });
+
+it('a revision that is a deletion at only one replica has no right copy', () =>
+  expectToHoldOn(loneNodes, async (world) => {
+    const shop = await Shop.create(world, 'strategy=multi-leader');
+    await shop.put('lamp', { _rev: '1-abc', _deleted: true }, '?new_edits=false');
+    const third = world.cluster.members[2]!;
+    const tombstone = await shop.headAt(third, 'lamp');
+    for (const host of world.cluster.members) await host.tamper([{ kind: 'delete', key: tombstone.key }]);
+    await shop.put('lamp', { _rev: '1-abc', price: 100 }, '?new_edits=false');
+    await third.tamper([{ kind: 'put', ...tombstone }]);
+    const { code, printed } = await shop.check();
+    expect(printed).toMatch(
+      /n3 has other bytes under revision 1-abc\. Which copy is right is not known.*save it again/s,
+    );
+    expect(code).toBe(1);
+    await world.ask('admin', world.cluster.members[0]!, 'PUT /shop/lamp', { _rev: '1-abc', price: 100 });
+    expect((await shop.check()).code).toBe(0);
+  }));
 
 it('a replica that lacks many pages of documents is compared to the end', () =>
   expectToHoldOn(loneNodes, async (world) => {

@@ -80,9 +80,9 @@ class Replicas {
         revision,
         digest: digestOf(revision),
         isProven: false,
-        hasAttachments: false,
       })),
       ended: [...this.known[place]!].filter((revision) => !live.includes(revision)),
+      tombstones: [],
       mayHaveForgotten: this.known[place]!.size > 0,
     };
   }
@@ -137,9 +137,11 @@ describe('the verdict about copies at rest', () => {
     const [node = '', group = node] = name.split('@');
     const leaves = words.flatMap((word) => {
       const [revision = '', digest = revision] = word.split('=');
-      return word === '?' ? [] : { revision, digest, isProven: false, hasAttachments: word.endsWith('!') };
+      return word === '?'
+        ? []
+        : { revision, digest, isProven: false, contents: word.endsWith('!') ? digest : undefined };
     });
-    const copy = { leaves, ended: [], mayHaveForgotten: words.length > 0 };
+    const copy = { leaves, ended: [], tombstones: [], mayHaveForgotten: words.length > 0 };
     return { node, group, readings: [copy, copy, copy] };
   };
 
@@ -151,6 +153,7 @@ describe('the verdict about copies at rest', () => {
     ['it may also be a purged one that has returned', ['a x', 'b ?', 'c ?'], []],
     ['a log outvotes a member that has more', ['a@log x', 'b@log ?', 'c@log ?'], ['b', 'c']],
     ['unless a repair would lose an attachment', ['a@log x!', 'b@log ?', 'c@log ?'], []],
+    ['nor does a majority replace an attachment', ['a x=1!', 'b x=2!', 'c x=2!'], []],
   ])('%s', (_, replicas, right) => {
     expect(judge(replicas.map(replica))?.right).toEqual(right);
   });

@@ -10,6 +10,7 @@
  * 2. Proof comes before votes: a history that has ended the leaf, or bytes from which the revision's id follows.
  * 3. The replicas of one log have one vote together, because they have copied each other's mistakes.
  * 4. A leaf that nobody has ended may be the only copy of a write. Only the majority of its own log can say that it is wrong.
+ * 5. A repair keeps the body of an odd leaf, but not its attachments. So no verdict removes an attachment that can be read.
  */
 
 import type { HlcStamp } from '../document/hlc-stamp.ts';
@@ -18,7 +19,8 @@ import type { LeafDigest } from './replica-digests.ts';
 export interface InspectedLeaf extends LeafDigest {
   /** The revision's id follows from these bytes. Many ids also cover a key that is not stored, so false proves nothing. */
   readonly isProven: boolean;
-  readonly hasAttachments: boolean;
+  /** One digest for the contents of all attachments. Absent: the leaf has none. */
+  readonly contents?: string | undefined;
   /** Tells a purged revision from one with the same id that was written again. */
   readonly stamp?: HlcStamp | undefined;
 }
@@ -28,6 +30,8 @@ export interface InspectedCopy {
   readonly leaves: readonly InspectedLeaf[];
   /** Those leaves of other replicas that this one knows as replaced, deleted or purged. */
   readonly ended: readonly string[];
+  /** Those that it has as deletions, under the same id. */
+  readonly tombstones: readonly string[];
   /** False only if the replica has never had the document. */
   readonly mayHaveForgotten: boolean;
 }
@@ -122,11 +126,17 @@ function judgeBytes(dispute: LeafDispute): readonly Finding[] {
   );
   const readable = [...holders.values()].filter(({ digest }) => digest !== null);
   if (readable.every(({ digest }) => digest === readable[0]!.digest)) return [unreadable];
-  const right =
-    readable.find(({ isProven }) => isProven)?.digest ??
-    majorityOf(votesOfGroups(dispute, (replica) => holders.get(replica)?.digest ?? undefined));
-  const changed = holding((digest) => digest !== null && digest !== right);
-  return [unreadable, finding(dispute, 'changed', changed, right !== undefined)];
+  // Copies that differ only in the type of an attachment are all proven.
+  const proven = new Set(readable.flatMap(({ digest, isProven }) => (isProven ? digest : [])));
+  const digestOfRight =
+    proven.size === 1
+      ? [...proven][0]
+      : majorityOf(votesOfGroups(dispute, (replica) => holders.get(replica)?.digest ?? undefined));
+  const right = readable.find(({ digest, isProven }) => digest === digestOfRight && isProven === proven.size > 0);
+  const isCertain =
+    right !== undefined && readable.every(({ contents = right.contents }) => contents === right.contents);
+  const changed = holding((digest) => digest !== null && digest !== right?.digest);
+  return [unreadable, finding(dispute, 'changed', changed, isCertain)];
 }
 
 function enderOf({ lacking, revision }: LeafDispute): InspectedCopy | undefined {
@@ -135,9 +145,11 @@ function enderOf({ lacking, revision }: LeafDispute): InspectedCopy | undefined 
 
 function judgeEnded(dispute: LeafDispute): readonly Finding[] {
   const ender = enderOf(dispute);
-  return ender === undefined
-    ? []
-    : [finding(dispute, ender.leaves.length > 0 ? 'outdated' : 'returned', dispute.holders.keys())];
+  if (ender === undefined) return [];
+  const holders = [...dispute.holders.keys()];
+  if (!ender.tombstones.includes(dispute.revision))
+    return [finding(dispute, ender.leaves.length > 0 ? 'outdated' : 'returned', holders)];
+  return [finding(dispute, 'changed', [...holders, ...dispute.lacking], false)];
 }
 
 function judgeUnended(dispute: LeafDispute): Finding {
@@ -149,9 +161,8 @@ function judgeUnended(dispute: LeafDispute): Finding {
   const cannotHaveEnded = lacking.every(({ readings }) => !readings[1].mayHaveForgotten);
   if (majorityOf(votes) === true || (votes.includes(true) && cannotHaveEnded))
     return finding(dispute, 'lacking', lacking);
-  // A repair keeps the body of an odd leaf, but not the contents of its attachments.
   const isOutvoted =
-    votes.every((vote) => vote === false) && ![...holders.values()].some((leaf) => leaf.hasAttachments);
+    votes.every((vote) => vote === false) && [...holders.values()].every((leaf) => leaf.contents === undefined);
   return finding(dispute, 'extra', holders.keys(), isOutvoted);
 }
 

@@ -27,16 +27,16 @@ export interface DocumentDigest {
 
 interface LeafContent {
   readonly body: Uint8Array;
-  readonly attachments: readonly { readonly name: string; readonly blob: string }[];
+  readonly attachments: readonly { readonly name: string; readonly contentType: string; readonly blob: string }[];
 }
 
 const encoder = new TextEncoder();
 
-/** Covers what a revision's id covers. Equal edits on two nodes may give an attachment different types. */
+/** Covers the types of attachments too, which a revision's id does not: two leaders may give one revision different types. */
 export function digestOfLeafContent({ attachments, body }: LeafContent, digest: DigestFunction): string {
   if (attachments.length === 0) return digest(body);
-  const names = attachments.map(({ blob, name }) => `${blob} ${name}`).sort();
-  return digest(encoder.encode(JSON.stringify(names)), body);
+  const names = attachments.map(({ blob, contentType, name }) => JSON.stringify([name, contentType, blob])).sort();
+  return digest(encoder.encode(`[${names}]`), body);
 }
 
 /** Null, which equals no digest, if a leaf is unreadable. @param documents in the order of their ids */

@@ -52,9 +52,10 @@ export const checkResponseShapes = {
     copies: json.array(
       json.objectOf<InspectedCopy>({
         leaves: json.array(
-          json.objectOf<InspectedLeaf>({ ...leaf, stamp, isProven: json.boolean, hasAttachments: json.boolean }),
+          json.objectOf<InspectedLeaf>({ ...leaf, stamp, isProven: json.boolean, contents: json.string.optional() }),
         ),
         ended: json.strings,
+        tombstones: json.strings,
         mayHaveForgotten: json.boolean,
       }),
     ),

@@ -11,13 +11,15 @@ import {
 
 /** A step may wait for replicas to catch up, and a repair may fetch a whole database. */
 const timeoutMs = 660_000;
+/** A node answers the first request from its own disk. */
+const firstTimeoutMs = 10_000;
 
 export function createReplicaCheckClient(node: RunningNodeClient) {
   const post = <Result>(path: string, body: object) => node.json<Result>('POST', `/_check${path}`, { body, timeoutMs });
   return {
     /** @throws NodeAdminRequestError also for a node that has no `/_check` */
     async listDatabases(): Promise<readonly string[]> {
-      await node.json('GET', '/_check', { timeoutMs }).catch((error: unknown) => {
+      await node.json('GET', '/_check', { timeoutMs: firstTimeoutMs }).catch((error: unknown) => {
         if (!(error instanceof NodeAdminRequestError && error.isFromNodeWith(400, 404))) throw error;
         throw new NodeAdminRequestError(`${node.url} runs a release before 0.6.0, which cannot compare replicas.`);
       });

@@ -62,6 +62,7 @@ class CheckCommand {
   readonly #gaps = new Map<string, Set<string>>();
   #documents = 0;
   #replicasMax = 0;
+  #knowsRightCopy = false;
 
   constructor(command: CliCommandContext) {
     this.#command = command;
@@ -82,7 +83,8 @@ class CheckCommand {
     await this.#client
       .record({ ...result, databases: named })
       .catch(this.#warn('The cluster has not recorded this check'));
-    this.#print(formatCheckSummary({ ...counts, ...result, gaps: this.#gaps, hasRepaired: values.has('repair') }));
+    const canRepair = this.#knowsRightCopy && !values.has('repair');
+    this.#print(formatCheckSummary({ ...counts, ...result, gaps: this.#gaps, canRepair }));
     return result.differing.length > 0 ? 1 : result.complete ? 0 : incompleteExitCode;
   }
 
@@ -105,6 +107,7 @@ class CheckCommand {
 
   #found(database: string, replicas: readonly CheckedReplica[], difference: DocumentDifference): void {
     this.#print(formatDocumentDifference(database, difference));
+    this.#knowsRightCopy ||= difference.right.length > 0;
     if (!this.#command.values.has('repair')) return;
     const findings = this.#findings.get(database) ?? { replicas, differences: [] };
     this.#findings.set(database, findings);

@@ -43,7 +43,7 @@ export interface DocumentDigestPage {
 export type NamedLeaf = Pick<InspectedLeaf, 'revision' | 'stamp'>;
 
 /** A document whose head is lost has no known revision. */
-const lostHead: InspectedLeaf = { revision: 'unknown', digest: null, isProven: false, hasAttachments: false };
+const lostHead: InspectedLeaf = { revision: 'unknown', digest: null, isProven: false };
 /** A head costs about as much time as digesting so many bytes. */
 const headCostBytes = 4_096;
 
@@ -103,7 +103,7 @@ export class LeafDigestReader {
   async inspect(id: string, elsewhere: readonly NamedLeaf[]): Promise<InspectedCopy> {
     await yieldIfTimeSliceOver(this.#tenant);
     const read = readUnlessDamaged(() => ({ record: readDocumentHeadRecord(this.#records, id) }));
-    if (read === undefined) return { leaves: [lostHead], ended: [], mayHaveForgotten: true };
+    if (read === undefined) return { leaves: [lostHead], ended: [], tombstones: [], mayHaveForgotten: true };
     const head = read.record && decodeDocumentHead(id, read.record);
     const leaves: InspectedLeaf[] = [];
     for (const leaf of liveLeavesOf(head)) leaves.push(await this.#inspectLeaf(head!, leaf));
@@ -114,7 +114,8 @@ export class LeafDigestReader {
       purges.some((purge) => purgeCovers(purge, { revision: revision as RevisionId, stamp }));
     const live = new Set(leaves.map(({ revision }) => revision));
     const ended = elsewhere.filter((leaf) => !live.has(leaf.revision) && isKnown(leaf)).map(({ revision }) => revision);
-    return { leaves, ended, mayHaveForgotten: graph !== undefined || !this.#remembersAllRemovals() };
+    const tombstones = ended.filter((each) => graph?.leaves.some(({ revision }) => revision === each));
+    return { leaves, ended, tombstones, mayHaveForgotten: graph !== undefined || !this.#remembersAllRemovals() };
   }
 
   /** The attachments of these documents' live leaves whose contents do not match their digests. */
@@ -152,7 +153,9 @@ export class LeafDigestReader {
     const attachmentDigests = attachments.map(({ blob, name }) => [name, blob] as const);
     const derived = deriveRevisionId({ parents, deleted: false, body, attachmentDigests }, this.#records.digest);
     const digest = await this.#digestOf(content);
-    return { revision, digest, stamp, isProven: derived === revision, hasAttachments: attachments.length > 0 };
+    const blobs = attachments.map(({ blob }) => blob).sort();
+    const contents = blobs.length === 0 ? undefined : this.#records.digest(Buffer.from(blobs.join()));
+    return { revision, digest, stamp, isProven: derived === revision, contents };
   }
 
   #contentOf(head: DocumentHead, revision: RevisionId): RevisionBodyRecord | undefined {

@@ -28,7 +28,8 @@ interface CheckSummary extends CheckRunResult {
   readonly replicasMax: number;
   /** The databases that each gap concerns. */
   readonly gaps: ReadonlyMap<string, ReadonlySet<string>>;
-  readonly hasRepaired: boolean;
+  /** No repair has run, and the right copy of some document is known. */
+  readonly canRepair: boolean;
 }
 
 export function formatCheckSummary(summary: CheckSummary): string {
@@ -39,7 +40,7 @@ export function formatCheckSummary(summary: CheckSummary): string {
   return [...gaps, conclusionOf(summary)].join('\n');
 }
 
-function conclusionOf({ complete, databases, differing, documents, hasRepaired, replicasMax }: CheckSummary): string {
+function conclusionOf({ canRepair, complete, databases, differing, documents, replicasMax }: CheckSummary): string {
   const extent = `${formatCountWithNoun(documents, 'document')} in ${formatCountWithNoun(databases, 'database')}`;
   if (differing.length === 0) {
     if (!complete) return `No difference was found among ${extent}, but not every replica was compared.`;
@@ -47,7 +48,7 @@ function conclusionOf({ complete, databases, differing, documents, hasRepaired, 
   }
   const count = differing.reduce((sum, each) => sum + each.documents, 0);
   const found = `The replicas of ${formatNameList(differing.map(({ database }) => database).sort())} differ in ${formatCountWithNoun(count, 'document')}.`;
-  if (!hasRepaired) return `${found} "tercet check --repair" replaces the odd copies.`;
+  if (canRepair) return `${found} "tercet check --repair" replaces the odd copies.`;
   return complete
     ? `${found} Read each at all nodes, and save it again with the right content, or purge it.`
     : `${found} A repair needs every replica.`;
