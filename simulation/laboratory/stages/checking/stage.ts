@@ -143,10 +143,10 @@ export class CheckingStage extends SingleLeaderStage {
   /** A revision is named after the bytes that were written. Only bytes go wrong here, so no replica keeps a leaf that another has ended. */
   #inspect(name: string, id: string): InspectedCopy {
     const value = this.machine(name).applied()!.documents.get(id);
-    if (value === undefined) return { leaves: [], ended: [], mayHaveForgotten: false };
+    if (value === undefined) return { leaves: [], ended: [], tombstones: [], mayHaveForgotten: false };
     const [written, digest] = [digestOfText(this.values.textOf(value)), digestOfText(this.values.textOf(value, name))];
-    const leaf = { revision: `${value}-${written}`, digest, isProven: digest === written, hasAttachments: false };
-    return { leaves: [leaf], ended: [], mayHaveForgotten: false };
+    const leaf = { revision: `${value}-${written}`, digest, isProven: digest === written };
+    return { leaves: [leaf], ended: [], tombstones: [], mayHaveForgotten: false };
   }
 
   #ask<Answer>(
