@@ -1,9 +1,13 @@
 /** Switches that meet a fault at a moment which random steps rarely hit. */
 
+import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
+import { databaseKeyKindOf, databaseKeyKinds, databaseNumberOfKey } from '../../src/storage/store/keys.ts';
+import { runCheckCommand } from '../../src/tools/cli/check.ts';
 import { runPromoteLeaderCommand } from '../../src/tools/cli/promote.ts';
-import { expectToHold } from './expect-to-hold.ts';
+import { runSwitchStrategyCommand } from '../../src/tools/cli/switch.ts';
+import { expectToHold, expectToHoldOn } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
 import { changeMembers, promoteLearners } from './members.ts';
 import { Operator } from './operator.ts';
@@ -95,3 +99,42 @@ it('names a cut line between the base and a node that copies, and goes on when i
   };
   await expectToHold({ seed, steps: [] }, { prelude });
 });
+
+it.each([
+  ['multi-leader', 'single-leader'],
+  ['leaderless', 'multi-leader'],
+])('refuses to switch from %s to %s until an odd copy that a check has found is repaired', (from, to) =>
+  expectToHoldOn([undefined, undefined, undefined], async (world) => {
+    const { members } = world.cluster;
+    const odd = members[0]!;
+    const operator = Operator.of(world);
+    for (const name of ['notes', 'other']) await world.insist('admin', `PUT /${name}?strategy=${from}`);
+    await world.insist('admin', 'PUT /notes/a', { price: 'euros 100' });
+    await operator.untilCalm();
+    const isHead = (key: Uint8Array) =>
+      databaseNumberOfKey(key) !== undefined && databaseKeyKindOf(key) === databaseKeyKinds.head;
+    const { key, value } = (await odd.records()).find(
+      (each) => isHead(each.key) && Buffer.from(each.value).includes('euros 100'),
+    )!;
+    const changed = Buffer.from(value);
+    changed.write('euros 900', changed.indexOf('euros 100'));
+    await odd.tamper([{ kind: 'put', key, value: changed }]);
+    expect((await operator.run(runCheckCommand, odd)).code).toBe(1);
+
+    const switchTo = (...words: string[]) => operator.run(runSwitchStrategyCommand, members[1]!, ...words);
+    const remedy = expect.stringMatching(/odd copies on n1\..*"tercet check --database notes --repair"/);
+    expect(await switchTo('notes', to, '--dry-run')).toMatchObject({ code: 1, printed: remedy });
+    expect(await world.ask('admin', members[2]!, 'PUT /notes/_replication', { strategy: to })).toMatchObject({
+      status: 412,
+      json: { reason: remedy },
+    });
+    expect((await switchTo('other', to, '--dry-run')).code).toBe(0);
+
+    const repair = ['--database', 'notes', '--repair', '--odd-copies', join(world.directory, 'odd.jsonl')];
+    expect((await operator.run(runCheckCommand, odd, ...repair)).code).toBe(0);
+    expect((await switchTo('notes', to)).code).toBe(0);
+    await operator.untilCalm();
+    for (const member of members)
+      expect((await world.ask('admin', member, 'GET /notes/a?consistency=eventual')).json.price).toBe('euros 100');
+  }),
+);

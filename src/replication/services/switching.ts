@@ -30,7 +30,7 @@ export interface StrategySwitchProgressSurvey {
   readonly base: string | undefined;
   /** Writes wait no longer than this, while the cluster's leader lives. */
   readonly pauseMsMax: number;
-  readonly blockers: readonly { readonly kind: string; readonly node: string; readonly reason: string }[];
+  readonly blockers: readonly { readonly kind: string; readonly node: string | null; readonly reason: string }[];
   readonly nodes: readonly {
     readonly node: string;
     readonly role: 'base' | 'keeps' | 'copies' | 'drops' | 'silent';

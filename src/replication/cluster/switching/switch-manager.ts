@@ -9,7 +9,8 @@ import { isReplicaHolder, type SwitchCutoverCommand } from '../../../core/replic
 import { BackgroundTask } from '../../../core/runtime/background-task.ts';
 import type { Logger } from '../../../core/runtime/logger.ts';
 import type { RandomSource } from '../../../core/runtime/ports.ts';
-import { isSystemDatabase } from '../../../storage/database/databases.ts';
+import { readCheckRecord } from '../../../storage/database/check-record.ts';
+import { type Databases, isSystemDatabase } from '../../../storage/database/databases.ts';
 import type { ActiveStrategySwitch } from '../../../storage/database/model.ts';
 import type { StrategySwitchRaftCommand } from '../../log/catalog/raft-commands.ts';
 import type {
@@ -108,7 +109,10 @@ export class StrategySwitchManager implements StrategySwitchServices {
       to,
       base,
       pauseMsMax: cutoverWritePauseMsForRoundTrip(roundTripMs),
-      blockers: findStrategySwitchBlockers(topology, statuses, base),
+      blockers: [
+        ...findStrategySwitchBlockers(topology, statuses, base),
+        ...(target === undefined ? [] : findDifferingReplicasBlockers(databases, name)),
+      ],
       nodes: nodesOf(topology, statuses, base ?? ''),
     };
   }
@@ -250,6 +254,15 @@ export class StrategySwitchManager implements StrategySwitchServices {
       })),
     };
   }
+}
+
+/** The other replicas become copies of the base, so an odd copy there would replace all right ones. */
+function findDifferingReplicasBlockers(databases: Databases, name: string): StrategySwitchProgressSurvey['blockers'] {
+  const found = readCheckRecord(databases).differing.find(({ database }) => database === name);
+  if (found === undefined) return [];
+  const odd = found.nodes.length === 0 ? '' : `, with odd copies on ${found.nodes.join(', ')}`;
+  const reason = `The replicas differ${odd}. A switch could lose the right copies, so run "tercet check --database ${name} --repair" first.`;
+  return [{ kind: 'replicas_differ', node: null, reason }];
 }
 
 function rolesIn(statuses: StrategySwitchStatusByNode, base: string): SwitchBaseAndSourceNodes | undefined {

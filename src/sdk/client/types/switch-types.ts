@@ -10,7 +10,7 @@ export interface ShownReplication {
 
 export interface SwitchHindrance {
   /** With `busy` a switch begins, and waits. All others refuse it. */
-  readonly code: 'silent' | 'earlier_release' | 'no_room' | 'owner_gone' | 'switching' | 'busy';
+  readonly code: 'silent' | 'earlier_release' | 'no_room' | 'owner_gone' | 'replicas_differ' | 'switching' | 'busy';
   readonly node: string | null;
   readonly text: string;
 }
