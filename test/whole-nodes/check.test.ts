@@ -217,6 +217,22 @@ it('a replica that lacks many pages of documents is compared to the end', () =>
     expect(code).toBe(0);
   }));
 
+it.each([0, 1])('an emptied leaderless replica takes the right copy after a check has named node %i', (place) =>
+  expectToHoldOn(loneNodes, async (world) => {
+    const shop = await Shop.create(world, 'strategy=leaderless');
+    await shop.put('lamp', { _rev: '1-abc', price: 'euros 100' }, '?new_edits=false');
+    const [odd, emptied] = [world.cluster.members[place]!, world.cluster.members[2]!];
+    await shop.changeBytes(odd, 'euros 100', 'euros 900');
+    expect((await shop.check()).code).toBe(1);
+    await emptied.stop();
+    emptied.replaceDisk();
+    await world.cluster.start(emptied);
+    await world.time.wait(30_000);
+    const printed = expect.stringContaining(`shop "lamp": ${odd.name} has other bytes`);
+    expect(await shop.repair()).toMatchObject({ code: 0, printed });
+  }),
+);
+
 it('a check leaves a database without anti-entropy stale, and calls that no difference', () =>
   expectToHoldOn(loneNodes, async (world) => {
     const shop = await Shop.create(world, 'strategy=leaderless&preset=voldemort');

@@ -15,6 +15,7 @@ import type { LifecycleComponent } from '../../core/runtime/lifecycle.ts';
 import type { Logger } from '../../core/runtime/logger.ts';
 import type { Clock, RandomSource } from '../../core/runtime/ports.ts';
 import { createThrottledLogger } from '../../core/runtime/throttled-logger.ts';
+import { readCheckRecord } from '../../storage/database/check-record.ts';
 import type { Databases } from '../../storage/database/databases.ts';
 import type { KeyValueStore } from '../../storage/store/store.ts';
 import type { CatchUpWaiter } from '../cluster/catch-up-waiter.ts';
@@ -213,6 +214,7 @@ async function openComponents({ sets }: LeaderlessStrategy, options: OpenLeaderl
     antiEntropy,
     liveness,
     isReplaying,
+    oddNodesOf: (name) => readCheckRecord(databases).differing.find(({ database }) => database === name)?.nodes ?? [],
     transport,
     clock,
     log,

@@ -29,6 +29,8 @@ export interface ReplicaBootstrapperOptions {
   readonly liveness: Pick<PeerLivenessMonitor, 'isSuspected'>;
   /** Whether the node still replays the cluster's log, and so may know the owners of long ago. */
   readonly isReplaying: () => boolean;
+  /** The nodes on which a check has found an odd copy in this database. */
+  readonly oddNodesOf: (database: string) => readonly string[];
   readonly transport: PeerRequester;
   readonly clock: Clock;
   readonly log: Logger;
@@ -107,10 +109,13 @@ export class ReplicaBootstrapper extends BackgroundTask {
   }
 
   async #bootstrap(set: LeaderlessReplicaSet, bootstrap: Bootstrap): Promise<void> {
-    const { antiEntropy, liveness, log, sets } = this.#options;
+    const { antiEntropy, liveness, log, oddNodesOf, sets } = this.#options;
     const { state } = bootstrap;
     const isEnough = () => state.isComplete(set.settings, sets.byIdentity(set.identity) ?? set);
-    for (const peer of set.owners) {
+    // A replica keeps the first bytes that it gets for a revision, and two odd copies would outvote the right one.
+    const odd = oddNodesOf(set.database.name);
+    const owners = set.owners.toSorted((one, other) => Number(odd.includes(one)) - Number(odd.includes(other)));
+    for (const peer of owners) {
       if (peer === sets.self || !state.needsCopyFrom(peer) || liveness.isSuspected(peer)) continue;
       bootstrap.currentSource = peer;
       const { documents, ...source } = await this.#requestReadiness(set, peer);
