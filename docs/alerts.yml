@@ -53,7 +53,7 @@ groups:
         expr: max by (database) (tercet_database_at_risk{risk="restoring"}) == 1
         for: 1h
         annotations:
-          summary: "{{ $labels.database }} is half restored: if no restore is running, run the same restore again"
+          summary: "{{ $labels.database }} is half restored: if no restore or rebuild is running, run the same command again"
       # Leave this rule out if you keep single copies on purpose.
       - alert: TercetSingleCopy
         expr: max by (database) (tercet_database_at_risk{risk=~"one_copy|local"}) == 1

@@ -1,9 +1,11 @@
 /** `tercet rebuild` gives the same cluster wherever it is interrupted. servers/seaweedfs.test.ts has real processes, a kill and a device. */
 
 import { randomBytes } from 'node:crypto';
-import { cp, readdir, rm } from 'node:fs/promises';
+import { cp, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { englishClusterHealthTexts } from '../../src/core/overview/health-messages.ts';
+import { summarizeClusterHealth } from '../../src/core/overview/health-summary.ts';
 import { openNode } from '../../src/node.ts';
 import { runBackupCommand } from '../../src/tools/cli/backup.ts';
 import { runRebuildCommand } from '../../src/tools/cli/rebuild.ts';
@@ -24,7 +26,9 @@ async function openEmpty(attachments: string) {
   onTestFinished(() => node.close());
   const call = async (line: string, body?: object) => (await ask(node, line, body, headers)).json;
   await expect.poll(async () => (await call('GET /_users')).db_name).toBe('_users');
-  return { node, call };
+  const status = async () =>
+    summarizeClusterHealth(await call('GET /_cluster/overview'), englishClusterHealthTexts, String);
+  return { node, call, status };
 }
 
 async function lostCluster() {
@@ -88,6 +92,34 @@ test('a rebuild names a lost photo, and still ends', async () => {
   });
   expect(await call('GET /shop/lamp')).toMatchObject({ price: 5 });
 });
+
+test('status leads an empty cluster with the bucket of another one to the rebuild first', async () => {
+  const { status } = await openEmpty((await lostCluster()).bucket);
+  await expect
+    .poll(async () => (await status()).action)
+    .toMatch(/only reads\. If this cluster replaces a lost one, run `tercet rebuild TARGET`.*take-over/);
+});
+
+test.each(['photo', 'chain'])(
+  'the advice of status ends the warning of an old %s that is lost',
+  async (loss) => {
+    const { bucket, node: lost, points } = await lostCluster();
+    const oldData = (await readdir(join(points, 'points'))).find((name) => name.includes('.data-'))!;
+    await runOn(points, runBackupCommand, lost, '--full');
+    await lost.close();
+    if (loss === 'photo') await rm(join(bucket, 'contents'), { recursive: true });
+    else await writeFile(join(points, 'points', oldData), 'other bytes');
+    const { node, status } = await openEmpty(bucket);
+    expect((await runOn(points, runRebuildCommand, node)).text).toContain('The cluster is rebuilt');
+    const backUp = async (...flags: string[]) => (await runOn(points, runBackupCommand, node, ...flags)).code;
+    expect([await backUp('--full'), await backUp('--verify')]).toEqual([0, 1]);
+    await expect.poll(status, { timeout: 10_000 }).toMatchObject({ cause: 'backupDamaged' });
+    expect((await status()).action).toContain('--full --keep 0s');
+    expect([await backUp('--full', '--keep', '0s'), await backUp('--verify')]).toEqual([0, 0]);
+    await expect.poll(status, { timeout: 10_000 }).toMatchObject({ cause: 'well' });
+  },
+  30_000,
+);
 
 test('a rebuild leaves a cluster alone that has points, and takes no bucket for a mistyped target', async () => {
   const { bucket, call, node, points } = await lostCluster();

@@ -94,7 +94,7 @@ export const koreanClusterHealthTexts: ClusterHealthTexts = {
     ],
     replicasDiffer: ({ databases, nodes }) => [
       `${databases} 데이터베이스의 복제본이 서로 다르고, 어긋난 사본은 ${nodes} 노드에 있습니다.`,
-      '`tercet check` 명령이 해당 문서를 알려 주고, `tercet check --repair` 명령이 어긋난 사본을 바꿉니다.',
+      '`tercet check` 명령이 해당 문서를 알려 주고, `tercet check --repair` 명령이 어긋난 사본을 바꿉니다. 노드를 비우거나 교체하거나 리전을 지정하면 어긋난 사본이 퍼질 수 있으니, 그 전에 복구하세요.',
     ],
     bucketDamaged: ({ nodes }) => [
       `${nodes} 노드가 버킷에서 사라졌거나 바뀐 객체를 발견했습니다.`,
@@ -126,7 +126,7 @@ export const koreanClusterHealthTexts: ClusterHealthTexts = {
     ],
     restoring: ({ databases }) => [
       `${databases} 데이터베이스의 복원이 끝나지 않았습니다.`,
-      '`tercet restore` 명령이 실행 중이면 기다리세요. 아니라면 같은 복원을 다시 실행하세요. 복원을 포기하려면 `tercet restore --abandon` 명령을 실행하세요.',
+      '명령이 아직 실행 중이면 기다리세요. `tercet rebuild` 명령이 중단되었다면 그 명령을 다시 실행하세요. `tercet restore` 명령이 중단되었다면 같은 복원을 다시 실행하고, 그 복원을 포기하려면 `tercet restore --abandon` 명령을 실행하세요.',
     ],
     fewCopies: ({ databases, nodes }) => [
       `${databases} 데이터베이스의 복제본이 모자랍니다.`,
@@ -164,7 +164,7 @@ export const koreanClusterHealthTexts: ClusterHealthTexts = {
     ],
     backupDamaged: ({ other, since }) => [
       `${since}에 ${other} 백업에서 손상이 발견되었습니다.`,
-      '`tercet backup TARGET --verify --url URL` 명령이 손상된 곳을 알려 주고, 손상이 없으면 이 경고를 끝냅니다.',
+      '`tercet backup TARGET --verify --url URL` 명령이 손상된 곳을 알려 주고, 손상이 없으면 이 경고를 끝냅니다. 오래된 체인의 손상은 `--keep` 옵션이 그 체인을 삭제할 때까지 남습니다. 이전 복구 시점이 필요 없다면 `tercet backup TARGET --full --keep 0s` 명령으로 새 시점을 저장하고 나머지를 모두 삭제한 뒤 다시 검증하세요.',
     ],
     backupOverdue: ({ other, since }) => [
       `${other} 백업에 ${since} 이후 새 복구 시점이 없습니다.`,

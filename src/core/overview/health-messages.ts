@@ -95,7 +95,7 @@ const causes: Readonly<Record<HealthProblemCause, (values: MessageValues) => rea
     ],
     replicasDiffer: ({ databases, nodes }) => [
       `The replicas of ${databases} differ, with odd copies on ${nodes}.`,
-      '`tercet check` names the documents, and `tercet check --repair` replaces the odd copies.',
+      '`tercet check` names the documents, and `tercet check --repair` replaces the odd copies. Repair before you empty or replace a node, or give it a region, because these steps can spread an odd copy.',
     ],
     bucketDamaged: ({ nodes }) => [
       `Reads on ${nodes} have met missing or changed objects in the bucket.`,
@@ -130,7 +130,7 @@ const causes: Readonly<Record<HealthProblemCause, (values: MessageValues) => rea
     ],
     restoring: ({ databases }) => [
       `The restore of ${databases} is not complete.`,
-      'Wait if `tercet restore` is running. Otherwise run the same restore again, or give it up with `tercet restore --abandon`.',
+      'Wait if the command is still running. If `tercet rebuild` was interrupted, run it again. If `tercet restore` was interrupted, run the same restore again, or give it up with `tercet restore --abandon`.',
     ],
     fewCopies: ({ databases, nodes }) => [
       `There are too few copies of ${databases}.`,
@@ -162,7 +162,7 @@ const causes: Readonly<Record<HealthProblemCause, (values: MessageValues) => rea
     ],
     backupDamaged: ({ other, since }) => [
       `The backup in ${other} was found damaged at ${since}.`,
-      '`tercet backup TARGET --verify --url URL` names the damage, and ends this warning when it finds none.',
+      '`tercet backup TARGET --verify --url URL` names the damage, and ends this warning when it finds none. Damage in an old chain stays until `--keep` deletes that chain. If you need no earlier point, `tercet backup TARGET --full --keep 0s` stores a new one and deletes all others. Then verify again.',
     ],
     backupOverdue: ({ other, since }) => [
       `The backup in ${other} has had no point since ${since}.`,

@@ -22,6 +22,9 @@ import type { BucketStatus } from '../../../replication/services/bucket.ts';
 import { type BucketObservation, ownsBucket } from './observation.ts';
 
 const takeOverAdvice = '`tercet attachments take-over`';
+/** After a take-over alone, no document names the lost cluster's objects, and sweeps delete them. */
+const rebuildAdvice =
+  'If this cluster replaces a lost one, run `tercet rebuild TARGET` with the target of its backups, which keeps its attachments.';
 
 export function describeBucket(observed: BucketObservation): Pick<BucketStatus, 'problem' | 'state'> {
   const { blocker, location, outage, record, writeFailure } = observed;
@@ -60,8 +63,8 @@ export function explainForeignBucket(observed: BucketObservation): string | unde
     return record.isClaimed ? `${location} has no owner object, so this node only reads. ${remedy}` : undefined;
   }
   const other = `another cluster (${owner.claim?.cluster ?? 'its owner object is damaged'})`;
-  const remedy = `Run ${takeOverAdvice} after giving this cluster a prefix of its own, or when the other one is gone for good.`;
-  return `${location} belongs to ${other}, so this one only reads. ${remedy}`;
+  const remedy = `Otherwise run ${takeOverAdvice} after giving this cluster a prefix of its own, or when the other one is gone for good.`;
+  return `${location} belongs to ${other}, so this one only reads. ${rebuildAdvice} ${remedy}`;
 }
 
 export function explainSharedStore(location: string): string {
