@@ -1,12 +1,13 @@
 /** `tercet rebuild` gives the same cluster wherever it is interrupted. servers/seaweedfs.test.ts has real processes, a kill and a device. */
 
 import { randomBytes } from 'node:crypto';
-import { cp, readdir, rm } from 'node:fs/promises';
+import { cp, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { openNode } from '../../src/node.ts';
 import { runBackupCommand } from '../../src/tools/cli/backup.ts';
 import { runRebuildCommand } from '../../src/tools/cli/rebuild.ts';
+import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
 import { sizeOfRun } from '../runner/cases.ts';
 import { runOn, wayTo } from './backup-commands.ts';
 import { ask } from './node-requests.ts';
@@ -20,7 +21,15 @@ const photo = randomBytes(300_000);
 
 async function openEmpty(attachments: string) {
   const access = { admins: { root: 'word' }, secret: 'the secret of the cluster', passwordIterations: 10 };
-  const node = await openNode({ ...access, attachments, memory: true, listen: '127.0.0.1:0', logLevel: 'silent' });
+  const users = { signUp: true, perUser: true };
+  const node = await openNode({
+    ...access,
+    ...users,
+    attachments,
+    memory: true,
+    listen: '127.0.0.1:0',
+    logLevel: 'silent',
+  });
   onTestFinished(() => node.close());
   const call = async (line: string, body?: object) => (await ask(node, line, body, headers)).json;
   await expect.poll(async () => (await call('GET /_users')).db_name).toBe('_users');
@@ -98,4 +107,150 @@ test('a rebuild leaves a cluster alone that has points, and takes no bucket for 
   const empty = await openEmpty(bucket);
   await expect(runOn(await files.directory(), runRebuildCommand, empty.node)).rejects.toThrow('has no points');
   expect(await readdir(join(bucket, 'owner'))).toHaveLength(1);
+});
+
+type Cluster = Awaited<ReturnType<typeof openEmpty>>;
+const [account, ofBen] = ['/_users/org.couchdb.user:ben', '/userdb-62656e'];
+const members = { admins: { names: [], roles: [] }, members: { names: ['ben'], roles: [] } };
+
+async function signUpAsBen({ call }: Pick<Cluster, 'call'>, password: string) {
+  expect(await call(`PUT ${account}`, { name: 'ben', type: 'user', roles: [], password })).toMatchObject({ ok: true });
+  await expect.poll(async () => (await call(`GET ${ofBen}/_security`)).members?.names).toEqual(['ben']);
+}
+
+async function lostClusterOfBen() {
+  const lost = await lostCluster();
+  await signUpAsBen(lost, 'the old word');
+  await lost.call(`PUT ${ofBen}/diary`, {});
+  await lost.call('PUT /ml', { replication: { strategy: 'multi-leader' } });
+  await lost.call('PUT /shop/_security', members);
+  await runOn(lost.points, runBackupCommand, lost.node);
+  await lost.node.close();
+  return { ...lost, next: await openEmpty(lost.bucket) };
+}
+
+/** The rebuild ends at the first request for this path. */
+async function interruptAt(path: RegExp, points: string, { node }: Cluster, ...words: string[]) {
+  const way = await wayTo(node, async (answer, out) => out.write(Buffer.from(await answer.arrayBuffer())), path);
+  expect(await runOn(points, runRebuildCommand, way, ...words)).toMatchObject({ code: 1 });
+}
+
+test('a rebuild refuses a cluster that has an account or a database of the point, and changes nothing', async () => {
+  const { bucket, next, points } = await lostClusterOfBen();
+  await next.call('PUT /ml');
+  await next.call('PUT /other');
+  await expect(runOn(points, runRebuildCommand, next.node)).rejects.toThrow(/has the database ml already/);
+  await next.call('DELETE /ml');
+  await signUpAsBen(next, 'the word of a stranger');
+  await expect(runOn(points, runRebuildCommand, next.node)).rejects.toThrow(/account ben .*empty directories/);
+  await next.call(`DELETE ${account}?rev=${(await next.call(`GET ${account}`))._rev}`);
+  await expect(runOn(points, runRebuildCommand, next.node)).rejects.toThrow('account ben');
+  expect([await next.call('GET /_backup/targets'), await readdir(join(bucket, 'owner'))]).toMatchObject([
+    { targets: [] },
+    { length: 1 },
+  ]);
+});
+
+test('a rebuild accepts a private database as a token of its owner creates it, and the databases of a restore', async () => {
+  const { bucket, call, node, points } = await lostCluster();
+  await signUpAsBen({ call }, 'the old word');
+  const security = await call(`GET ${ofBen}/_security`);
+  const replication = await call(`GET ${ofBen}/_replication`);
+  await runOn(points, runBackupCommand, node);
+  await node.close();
+  const next = await openEmpty(bucket);
+  await next.call(`PUT ${ofBen}`, { replication });
+  await expect(runOn(points, runRebuildCommand, next.node)).rejects.toThrow('userdb-62656e');
+  await next.call(`PUT ${ofBen}/_security`, security);
+  expect(await runOn(points, runRebuildCommand, next.node)).toMatchObject({ code: 0 });
+  await next.node.close();
+  const restored = await openEmpty(bucket);
+  await runOn(points, runRestoreCommand, restored.node);
+  expect(await runOn(points, runRebuildCommand, restored.node)).toMatchObject({ code: 0 });
+});
+
+test('an interrupted rebuild does not go on for a stranger who has taken an account', async () => {
+  const { next, points } = await lostClusterOfBen();
+  await interruptAt(/^\/userdb-62656e$/, points, next);
+  await signUpAsBen(next, 'the word of a stranger');
+  await expect(runOn(points, runRebuildCommand, next.node)).rejects.toThrow('account ben');
+  expect(await next.call(`GET ${ofBen}/diary`)).toMatchObject({ error: 'not_found' });
+});
+
+test('a rebuild takes an account back that a stranger creates while it runs, and names it', async () => {
+  const { next, points } = await lostClusterOfBen();
+  let signingUp: Promise<unknown> | undefined;
+  const way = await wayTo(next.node, async (answer, out) => {
+    if ((await next.call('GET /shop')).db_name)
+      // The second revision wins, whatever its digest is.
+      signingUp ??= signUpAsBen(next, 'a stranger').then(async () =>
+        next.call(`PUT ${account}`, await next.call(`GET ${account}`)),
+      );
+    await signingUp;
+    out.write(Buffer.from(await answer.arrayBuffer()));
+  });
+  expect(await runOn(points, runRebuildCommand, way)).toEqual({
+    code: 3,
+    text: expect.stringContaining('created the account ben during the rebuild'),
+  });
+  const statusOf = async (password: string) =>
+    (await next.node.fetch(`${ofBen}/diary`, { headers: { authorization: `Basic ${btoa(`ben:${password}`)}` } }))
+      .status;
+  expect([await statusOf('the old word'), await statusOf('a stranger')]).toEqual([200, 401]);
+});
+
+test('a rebuild names the databases that an app has created meanwhile with other settings or rights', async () => {
+  const { next, points } = await lostClusterOfBen();
+  await interruptAt(/^\/(ml|shop)$/, points, next);
+  await next.call('PUT /ml');
+  await next.call('PUT /shop');
+  await next.call('PUT /shop/new', {});
+  expect(await runOn(points, runRebuildCommand, next.node)).toEqual({
+    code: 3,
+    text: expect.stringMatching(/ml lacks the settings of the point: strategy "multi-leader".*rights.*: shop\./s),
+  });
+});
+
+test('an interrupted rebuild goes on with its point, and refuses another one', async () => {
+  const { bucket, call, node, points } = await lostCluster();
+  const at = new Date().toISOString();
+  await call('PUT /shop/later', {});
+  await runOn(points, runBackupCommand, node);
+  await node.close();
+  const next = await openEmpty(bucket);
+  await interruptAt(/^\/shop\/_restore/, points, next, '--at', at);
+  await expect(runOn(points, runRebuildCommand, next.node, '--at', 'now')).rejects.toThrow('without --at');
+  expect(await runOn(points, runRebuildCommand, next.node)).toMatchObject({ code: 0 });
+  expect(await next.call('GET /shop')).toMatchObject({ doc_count: 1 });
+  expect((await runOn(points, runRebuildCommand, next.node, '--at', at)).text).toContain('nothing to rebuild');
+});
+
+test('a rebuild that has met a damaged point takes the whole one that it names', async () => {
+  const { bucket, call, node, points } = await lostCluster();
+  const list = () => readdir(points, { recursive: true });
+  const whole = await list();
+  await call('PUT /shop/later', {});
+  await runOn(points, runBackupCommand, node);
+  await node.close();
+  for (const name of await list())
+    if (!whole.includes(name) && name.includes('data')) await writeFile(join(points, name), 'damaged');
+  const next = await openEmpty(bucket);
+  const refusal = await runOn(points, runRebuildCommand, next.node).catch(String);
+  const at = /last whole point before it is (\S+):/.exec(String(refusal))![1]!;
+  expect(await runOn(points, runRebuildCommand, next.node, '--at', at)).toMatchObject({ code: 0 });
+});
+
+test('a full point of the empty cluster does not hide the points of the lost one', async () => {
+  const { bucket, node, points } = await lostCluster();
+  await node.close();
+  const next = await openEmpty(bucket);
+  await expect(runOn(points, runBackupCommand, next.node)).rejects.toThrow('--full abandons');
+  await runOn(points, runBackupCommand, next.node, '--full');
+  const refusalAt = (cluster: Cluster) => runOn(points, runRebuildCommand, cluster.node).catch(String);
+  const refusal = await refusalAt(next);
+  expect(refusal).toEqual(expect.stringContaining('an earlier cluster'));
+  const at = /--at (\S+Z)/.exec(String(refusal))![1]!;
+  expect(await refusalAt(await openEmpty(bucket))).toMatch(new RegExp(`has no database.*--at ${at}`));
+  expect(await runOn(points, runRebuildCommand, next.node, '--at', at)).toMatchObject({ code: 0 });
+  expect(await next.call('GET /shop/lamp')).toMatchObject({ price: 5 });
 });

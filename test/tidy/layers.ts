@@ -193,7 +193,15 @@ const layersByWing: Readonly<Record<Wing, Readonly<Record<string, readonly strin
     'backup/capture': ['reporting', 'admin', 'backup/format'],
     'backup/points': ['reporting', 'admin', 'admin/attachments', 'backup/format', 'backup/capture'],
     'backup/restore': ['files', 'reporting', 'admin', 'backup/format', 'backup/points'],
-    'backup/rebuild': ['reporting', 'admin', 'admin/attachments', 'backup/capture', 'backup/points'],
+    'backup/rebuild': [
+      'reporting',
+      'admin',
+      'admin/attachments',
+      'backup/format',
+      'backup/capture',
+      'backup/points',
+      'backup/restore',
+    ],
     dev: ['reporting', 'admin'],
   },
 };

@@ -321,7 +321,7 @@ export class PointWriter {
 
 function anotherClusterError({ location }: ObjectStore, difference: string): OptionsError {
   return new OptionsError(
-    `${location} has the points of another cluster (${difference}): name another target. If this cluster replaces that one, run "tercet rebuild" first, or else this command once with --full.`,
+    `${location} has the points of another cluster (${difference}): name another target. If this cluster replaces that one, "tercet rebuild" brings its data back. --full abandons that data: it begins a new chain, and --keep deletes the old ones in time.`,
   );
 }
 

@@ -1,18 +1,20 @@
 /**
  * What `tercet rebuild` does before and after its restore. Each step may be repeated, so a killed command begins again at the top:
  *
- *     write a marker ─► expect points ─► own the bucket ─► restore ─► store a full point ─► remove the marker
+ *     check names ─► write a marker ─► expect points ─► own the bucket ─► restore ─► store a full point ─► end the marker
  *
  * 1. The cluster knows the target before it owns the bucket. So no sweep deletes the objects that only the points name.
  * 2. The first point of the new cluster follows the end of the restore. So the newest point never has half of the data.
+ * 3. The marker names the point before the restore writes. So no rebuild mixes two points.
  */
 
 import { OptionsError } from '../../../core/config/config.ts';
 import type { ClusterOverview } from '../../../core/overview/overview.ts';
-import { restoredRevisionsIdPrefix } from '../../../storage/database/backup/backed-up-locals.ts';
+import { restoredFromId, restoredRevisionsIdPrefix } from '../../../storage/database/backup/backed-up-locals.ts';
 import type { BackupTarget } from '../../../storage/database/backup-targets.ts';
+import type { ObjectStore } from '../../../storage/objects/object-store.ts';
 import { BucketAdminClient } from '../../admin/attachments/bucket-admin-client.ts';
-import { ignoreNotFound, requestJsonWithRetry } from '../../admin/database-requests.ts';
+import { fetchDatabaseSecurity, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-requests.ts';
 import {
   NodeAdminRequestError,
   type RunningNodeClient,
@@ -20,25 +22,64 @@ import {
 } from '../../admin/running-node-client.ts';
 import type { CliProgressReporter } from '../../reporting/progress.ts';
 import { fetchBackupTargets } from '../capture/known-targets.ts';
-import type { FoundPoint } from '../points/find-point.ts';
+import { type FoundPoint, findPoint, openArchiveWithPoints } from '../points/find-point.ts';
 import { formatPointTime, isCompletePoint } from '../points/manifest.ts';
+import { isOfEarlierCluster, refuseToHideEarlierCluster } from './hidden-points.ts';
 
 /** No backup has the local documents with this prefix. */
 const markerPath = `/_users/${restoredRevisionsIdPrefix}rebuilding`;
 
-/** Whether the cluster is the one that has made the points, or a rebuild has ended. @throws OptionsError for a cluster with other points */
-export async function needsNoRebuild(node: RunningNodeClient, location: string): Promise<boolean> {
+export interface RebuildMarker {
+  /** `prepared`: the restore has written nothing, so the rebuild may still take another point. */
+  readonly phase: 'prepared' | 'restoring' | 'ended';
+  readonly target: string;
+  /** The time of the point. */
+  readonly point: string;
+  /** `--at` as it was typed. */
+  readonly at: string | undefined;
+}
+
+export async function readRebuildMarker(node: RunningNodeClient): Promise<RebuildMarker | undefined> {
+  // A node catches up with the leader before it gives an admin a `_security`.
+  await fetchDatabaseSecurity(node, '_users');
+  return ignoreNotFound(requestJsonWithRetry<RebuildMarker>(node, 'GET', markerPath));
+}
+
+export async function writeRebuildMarker(node: RunningNodeClient, marker: RebuildMarker): Promise<void> {
+  await requestJsonWithRetry(node, 'PUT', markerPath, marker);
+}
+
+/**
+ * Whether the cluster is the one that has made the point, or a rebuild has brought it back.
+ * @throws OptionsError for a cluster with other points, and for one that has never restored the earlier cluster of its target
+ */
+export async function needsNoRebuild(
+  node: RunningNodeClient,
+  store: ObjectStore,
+  { atMs, marker }: { readonly atMs: number | undefined; readonly marker: RebuildMarker | undefined },
+): Promise<boolean> {
   const targets = (await retryWhileUnavailable(() => fetchBackupTargets(node))).map(({ target }) => target);
-  if (targets.length === 0 || (await ignoreNotFound(requestJsonWithRetry(node, 'GET', markerPath)))) return false;
-  if (targets.includes(location)) return true;
-  throw new OptionsError(
-    `${node.url} is no new cluster: it stores points in ${targets.join(', ')}. "tercet restore" brings a backup into a cluster that is in use.`,
-  );
+  if (targets.length === 0 || (marker !== undefined && marker.phase !== 'ended')) return false;
+  if (!targets.includes(store.location))
+    throw new OptionsError(
+      `${node.url} is no new cluster: it stores points in ${targets.join(', ')}. "tercet restore" brings a backup into a cluster that is in use.`,
+    );
+  const asked = atMs === undefined ? undefined : await findPoint(store, atMs);
+  if (asked !== undefined && isOfEarlierCluster(asked.archive, asked.manifests.at(-1)!))
+    return asked.at === marker?.point;
+  if (marker === undefined) await refuseToHideEarlierCluster(asked?.archive ?? (await openArchiveWithPoints(store)));
+  return true;
+}
+
+/** Whether `tercet restore` has brought databases of the point's cluster into this one. */
+export async function hasRestoredFrom(node: RunningNodeClient, { cluster }: FoundPoint): Promise<boolean> {
+  type Source = { readonly cluster: string };
+  const source = await ignoreNotFound(requestJsonWithRetry<Source>(node, 'GET', `/_users/${restoredFromId}`));
+  return source?.cluster === cluster;
 }
 
 /** From now on, status and alerts say that points are overdue until the backup command runs again. */
-export async function beginRebuild(node: RunningNodeClient, { archive, manifests }: FoundPoint): Promise<void> {
-  await requestJsonWithRetry(node, 'PUT', markerPath, {});
+export async function expectPoints(node: RunningNodeClient, { archive, manifests }: FoundPoint): Promise<void> {
   const last = manifests.at(-1)!;
   const target: BackupTarget = {
     target: archive.store.location,
@@ -47,10 +88,6 @@ export async function beginRebuild(node: RunningNodeClient, { archive, manifests
     interval_ms: manifests.findLast(({ every_ms }) => every_ms !== undefined)?.every_ms,
   };
   await requestJsonWithRetry(node, 'POST', '/_backup/targets', target);
-}
-
-export async function endRebuild(node: RunningNodeClient): Promise<void> {
-  await ignoreNotFound(requestJsonWithRetry(node, 'DELETE', markerPath));
 }
 
 /** Resolves when every node uses the bucket, because any other one would copy attachments to its disk. @throws NodeAdminRequestError */

@@ -341,7 +341,7 @@ async function previewDatabase(node: RunningNodeClient, options: DatabaseRestore
 
 /** Creates the database with its settings, unless it exists. */
 async function prepareDatabase(node: RunningNodeClient, options: DatabaseRestoreOptions): Promise<PreparedDatabase> {
-  const { ids, name, progress, replaces, rightsReport, settings } = options;
+  const { ids, name, onOtherSettings, progress, replaces, rightsReport, settings } = options;
   const path = adminDatabaseUrlPath(name);
   const { revs_limit, purged_infos_limit } = settings;
   const isOutside = restoredCopyLosesTemplateRules(settings, name);
@@ -367,6 +367,10 @@ async function prepareDatabase(node: RunningNodeClient, options: DatabaseRestore
   const inUse = isNew || replaces ? undefined : await fetchSecurityIfDatabaseUsed(node, name);
   const otherRules = isNew ? undefined : await restoreFieldRules(node, path, replication, inUse !== undefined);
   if (otherRules !== undefined) notes.push(otherRules);
+  if (!isNew && onOtherSettings !== undefined) {
+    const difference = await describeReplicationSettingsDiff(node, path, replication);
+    if (difference !== undefined) onOtherSettings(name, difference);
+  }
   if (inUse === undefined) {
     const unusual = [
       { at: '/_revs_limit', value: revs_limit, usual: defaultDatabaseSettings.revisionsLimit },

@@ -33,5 +33,9 @@ export interface RestoreOptions {
   readonly undoAdvice: string;
   /** The restore adds to it as it goes, so that the caller has the rights of an interrupted one too. */
   readonly rightsReport: RestoreRightsReport;
+  /** Runs when the backup has passed all checks, before the first write. */
+  readonly beforeWriting?: () => Promise<void>;
+  /** Hears of each database that exists with other replication settings than the backup has, and keeps them. */
+  readonly onOtherSettings?: (database: string, difference: string) => void;
   readonly progress: CliProgressReporter;
 }

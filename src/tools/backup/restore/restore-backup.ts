@@ -76,6 +76,7 @@ export async function restoreBackup(
     await overwriteDatabases(overwritten, context);
   };
   const targets = [...new Set([...restored, ...overwritten])].map((name) => as ?? name);
+  await options.beforeWriting?.();
   report.begin(restored.length + overwritten.length);
   if (!isDryRun && ids === undefined) await journal.begin(targets, run, progress);
   await (isDryRun || ids === undefined ? restoreAll() : journal.recordPartialRestore(targets[0]!, run, restoreAll));
