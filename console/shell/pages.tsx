@@ -4,7 +4,6 @@ import type { FunctionComponent } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { dictionary } from '../../examples/shared/language.ts';
 import { isAdmin, person } from '../api/session.ts';
-import { ClusterPage } from '../cluster/cluster-page.tsx';
 import { warning } from '../cluster/headline.tsx';
 import { lazy } from '../parts/lazy.tsx';
 import { usePresentLinkInView } from '../parts/present-link.ts';
@@ -34,7 +33,7 @@ const words = dictionary({
 });
 
 const sections = {
-  cluster: ClusterPage,
+  cluster: lazy(async () => (await import('../cluster/cluster-page.tsx')).ClusterPage),
   databases: lazy(async () => (await import('../databases/databases-page.tsx')).DatabasesPage),
   conflicts: lazy(async () => (await import('../conflicts/conflict-lists.tsx')).AllConflictsPage),
   replications: lazy(async () => (await import('../replications/replications-page.tsx')).ReplicationsPage),
