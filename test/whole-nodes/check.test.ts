@@ -254,6 +254,24 @@ it('a revision that is a deletion at only one replica has no right copy', () =>
     expect((await shop.check()).code).toBe(0);
   }));
 
+it('nodes form their region only when an odd copy that a check has found is repaired', () =>
+  expectToHoldOn(loneNodes, async (world) => {
+    const shop = await Shop.create(world, 'strategy=multi-leader');
+    await shop.put('lamp', { price: 'euros 100' });
+    const { cluster } = world;
+    await shop.changeBytes(cluster.members[0]!, 'euros 100', 'euros 900');
+    expect((await shop.check()).code).toBe(1);
+    for (const host of cluster.members) {
+      await host.stop();
+      await cluster.start(Object.assign(host, { region: 'east' }));
+      await world.time.wait(15_000);
+    }
+    expect(await shop.repair()).toMatchObject({ code: 0, printed: expect.stringContaining('Right: n2, n3.') });
+    await world.time.wait(15_000);
+    expect((await Operator.of(world).run(runStatusCommand, cluster.members[0]!)).printed).toMatch(/^Region east/m);
+    expect((await world.insist('admin', 'GET /shop/lamp')).json.price).toBe('euros 100');
+  }));
+
 it('a replica that lacks many pages of documents is compared to the end', () =>
   expectToHoldOn(loneNodes, async (world) => {
     const shop = await Shop.create(world, 'strategy=single-leader');

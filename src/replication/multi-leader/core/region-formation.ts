@@ -37,6 +37,8 @@ export interface RegionFormationInput {
   readonly hasWaitTimedOut: boolean;
   /** Whether this node had an empty disk, and has not copied the others yet. Default: no. */
   readonly isBootstrapping?: boolean;
+  /** Whether a check has found that the replicas of a multi-leader database differ. Default: no. */
+  readonly hasOddCopies?: boolean;
 }
 
 export type RegionFormationDecision =
@@ -47,6 +49,7 @@ export type RegionFormationDecision =
 /** What a node without a group does. */
 export function decideRegionFormation({
   isBootstrapping,
+  hasOddCopies,
   hasWaitTimedOut,
   others,
   region,
@@ -57,6 +60,7 @@ export function decideRegionFormation({
   // The replicas of the founder become those of the region. In a new cluster they lack nothing.
   const isNewCluster = [...others.values()].every((status) => status?.isEmpty === true);
   if (isBootstrapping === true && !isNewCluster) return { kind: 'wait', reason: 'this node is bootstrapping' };
+  if (hasOddCopies === true) return { kind: 'wait', reason: 'replicas differ: run "tercet check --repair"' };
   const silent = [...others].find(([, status]) => status === undefined);
   if (silent !== undefined && !hasWaitTimedOut) return { kind: 'wait', reason: `${silent[0]} does not answer` };
   const [first] = [...others].flatMap(([name, status]) => (status?.region === region ? [name] : [])).sort();

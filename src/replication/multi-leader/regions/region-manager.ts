@@ -16,6 +16,7 @@ import {
   mayStartMultiLeaderPull,
   type RegionJoinState,
 } from '../../../core/replication/readiness.ts';
+import { readCheckRecord } from '../../../storage/database/check-record.ts';
 import type { WritePathFactory } from '../../../storage/database/databases.ts';
 import type { DatabaseSettings } from '../../../storage/database/settings.ts';
 import type { DatabaseWritePath } from '../../../storage/database/writing/write-path.ts';
@@ -380,7 +381,7 @@ export class RegionManager implements RegionServices {
 
   /** Takes the next step towards one group for the whole region. */
   async #reconcile(): Promise<void> {
-    const { clock, members, name: region, self, store } = this.#context;
+    const { clock, databases, members, name: region, self, store } = this.#context;
     const isMember = members().some(({ kind, name }) => name === self && kind !== 'witness');
     const others = this.others();
     if (this.#opened === undefined && !this.#isClosing) {
@@ -398,6 +399,9 @@ export class RegionManager implements RegionServices {
           others: new Map([...others].filter(([name]) => this.isPresent(name) || this.#isMember(name))),
           hasWaitTimedOut,
           isBootstrapping: isNodeBootstrapStage(this.#context.stage.current),
+          hasOddCopies: readCheckRecord(databases).differing.some(
+            ({ database }) => databases.replication(database).strategy === 'multi-leader',
+          ),
         });
         if (decision.kind === 'found') await this.#found(region);
         else if (decision.kind === 'join') await this.#join(region, decision);
