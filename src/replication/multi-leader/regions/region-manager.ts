@@ -10,6 +10,7 @@
  */
 
 import { limits, type ReplicationTopology } from '../../../core/config/config.ts';
+import { usesPullReplication } from '../../../core/config/strategies.ts';
 import { failure, TercetError } from '../../../core/errors/errors.ts';
 import {
   isNodeBootstrapStage,
@@ -399,8 +400,8 @@ export class RegionManager implements RegionServices {
           others: new Map([...others].filter(([name]) => this.isPresent(name) || this.#isMember(name))),
           hasWaitTimedOut,
           isBootstrapping: isNodeBootstrapStage(this.#context.stage.current),
-          hasOddCopies: readCheckRecord(databases).differing.some(
-            ({ database }) => databases.replication(database).strategy === 'multi-leader',
+          hasOddCopies: readCheckRecord(databases).differing.some(({ database }) =>
+            usesPullReplication(databases.replication(database)),
           ),
         });
         if (decision.kind === 'found') await this.#found(region);
