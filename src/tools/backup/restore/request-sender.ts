@@ -5,6 +5,7 @@
  */
 
 import { randomUUID } from 'node:crypto';
+import { timerMsMax } from '../../../sdk/client/requests/waiting.ts';
 import { adminRequestTimeoutMs } from '../../admin/database-requests.ts';
 import {
   NodeAdminRequestError,
@@ -20,8 +21,6 @@ export const restoreBatchDocumentsMax = 1_000;
 const pieceBytesMax = 4_194_304;
 /** When not even so few bytes arrive, the size is not the cause. */
 const pieceBytesMin = 1_024;
-/** A timer takes no longer time. */
-const timeoutMsMax = 2 ** 31 - 1;
 
 export interface RestorePayloadDocument {
   /** The document as JSON, without its attachments. */
@@ -141,7 +140,7 @@ export class RestoreRequestSender {
   /** Repeating is safe, because joining revisions twice changes nothing. @param bucketBytes the node may have to read so many */
   async #call<Result>(method: 'PUT' | 'POST', content: Blob, bucketBytes = 0): Promise<Result> {
     // A slow line needs a millisecond for a hundred bytes.
-    const timeoutMs = Math.min(adminRequestTimeoutMs + Math.ceil((content.size + bucketBytes) / 100), timeoutMsMax);
+    const timeoutMs = Math.min(adminRequestTimeoutMs + Math.ceil((content.size + bucketBytes) / 100), timerMsMax);
     try {
       return await retryWhileUnavailable(() =>
         this.#node.json<Result>(method, `${this.#path}/_restore`, { content, timeoutMs }),
