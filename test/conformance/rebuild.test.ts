@@ -201,34 +201,96 @@ test('a rebuild accepts a private database as a token of its owner creates it, a
   expect(await runOn(points, runRebuildCommand, restored.node)).toMatchObject({ code: 0 });
 });
 
-test('an interrupted rebuild does not go on for a stranger who has taken an account', async () => {
+const basic = (password: string) => ({ authorization: `Basic ${btoa(`ben:${password}`)}` });
+const statusOfDiary = async ({ node }: Cluster, password: string) =>
+  (await node.fetch(`${ofBen}/diary`, { headers: basic(password) })).status;
+
+/** @param as the headers of an app's server, which creates accounts as an admin */
+async function trySignUp({ node }: Cluster, name: string, as = {}) {
+  const body = { name, type: 'user', roles: [], password: 'a stranger' };
+  return (await ask(node, `PUT /_users/org.couchdb.user:${name}`, body, as)).status;
+}
+
+/** A way to the cluster on which `meanwhile` runs before each answer. */
+function wayWith({ node }: Cluster, meanwhile: () => Promise<unknown>) {
+  return wayTo(node, async (answer, out) => {
+    const bytes = Buffer.from(await answer.arrayBuffer());
+    await meanwhile();
+    out.write(bytes);
+  });
+}
+
+test('whenever a stranger asks for an old name, either that or the rebuild is refused', async () => {
+  const { bucket, points } = await lostClusterOfBen();
+  const endings = new Set<string>();
+  for (let passing = 0; !endings.has('409 0'); passing += sizeOfRun(3, 1)) {
+    const [next, copy] = [await openEmpty(bucket), await files.directory()];
+    await cp(points, copy, { recursive: true });
+    let [requests, signUp] = [0, 0];
+    const way = await wayWith(next, async () => {
+      if (requests++ === passing) signUp = await trySignUp(next, 'ben', passing % 2 === 0 ? {} : headers);
+    });
+    const code = await runOn(copy, runRebuildCommand, way).then(
+      (ended) => ended.code,
+      (error: Error) => /account ben/.test(error.message) && 2,
+    );
+    endings.add(`${signUp} ${code}`);
+    expect(await statusOfDiary(next, 'a stranger')).not.toBe(200);
+    if (code === 0)
+      expect([await statusOfDiary(next, 'the old word'), await trySignUp(next, 'zoe')]).toEqual([200, 201]);
+    await next.node.close();
+  }
+  expect([...endings]).toEqual(['201 2', '503 0', '409 0']);
+}, 120_000);
+
+test('sign-up stays closed after an interrupted rebuild, which status names, until an admin gives that up', async () => {
   const { next, points } = await lostClusterOfBen();
-  await interruptAt(/^\/userdb-62656e$/, points, next);
-  await signUpAsBen(next, 'the word of a stranger');
-  await expect(runOn(points, runRebuildCommand, next.node)).rejects.toThrow('account ben');
-  expect(await next.call(`GET ${ofBen}/diary`)).toMatchObject({ error: 'not_found' });
+  await interruptAt(/^\/_backup\/targets$/, points, next);
+  expect(await trySignUp(next, 'zoe')).toBe(201);
+  await interruptAt(/^\/_cluster\/overview$/, points, next);
+  expect(await trySignUp(next, 'ben')).toBe(503);
+  await expect.poll(async () => (await next.status()).action).toContain('If `tercet rebuild` was interrupted');
+  await runOn('--abandon', runRestoreCommand, next.node);
+  expect(await trySignUp(next, 'ben')).toBe(201);
 });
 
-test('a rebuild takes an account back that a stranger creates while it runs, and names it', async () => {
+test('a restore closes sign-up only while the cluster lacks accounts of the backup', async () => {
   const { next, points } = await lostClusterOfBen();
-  let signingUp: Promise<unknown> | undefined;
-  const way = await wayTo(next.node, async (answer, out) => {
+  let people = 0;
+  const statusesDuringRestore = async () => {
+    const statuses = new Set<number>();
+    const way = await wayWith(next, async () => statuses.add(await trySignUp(next, `person${people++}`)));
+    expect(await runOn(points, runRestoreCommand, way)).toMatchObject({ code: 0 });
+    return [...statuses];
+  };
+  expect(await statusesDuringRestore()).toEqual([201, 503]);
+  expect(await statusesDuringRestore()).toEqual([201]);
+});
+
+test('a restore warns of an account that somebody has created under an old name', async () => {
+  const { next, points } = await lostClusterOfBen();
+  await trySignUp(next, 'ben');
+  expect((await runOn(points, runRestoreCommand, next.node)).text).toContain('other accounts with the names ben.');
+});
+
+test('a rebuild takes an account back that a replication brings while it runs, and names it', async () => {
+  const { bucket, next, points } = await lostClusterOfBen();
+  const other = await openEmpty(bucket);
+  await signUpAsBen(other, 'a stranger');
+  // The second revision wins, whatever its digest is.
+  await other.call(`PUT ${account}`, await other.call(`GET ${account}`));
+  const docs = [await other.call(`GET ${account}?revs=true`)];
+  let arriving: Promise<unknown> | undefined;
+  const way = await wayWith(next, async () => {
     if ((await next.call('GET /shop')).db_name)
-      // The second revision wins, whatever its digest is.
-      signingUp ??= signUpAsBen(next, 'a stranger').then(async () =>
-        next.call(`PUT ${account}`, await next.call(`GET ${account}`)),
-      );
-    await signingUp;
-    out.write(Buffer.from(await answer.arrayBuffer()));
+      arriving ??= next.call('POST /_users/_bulk_docs', { docs, new_edits: false });
+    await arriving;
   });
   expect(await runOn(points, runRebuildCommand, way)).toEqual({
     code: 3,
     text: expect.stringContaining('created the account ben during the rebuild'),
   });
-  const statusOf = async (password: string) =>
-    (await next.node.fetch(`${ofBen}/diary`, { headers: { authorization: `Basic ${btoa(`ben:${password}`)}` } }))
-      .status;
-  expect([await statusOf('the old word'), await statusOf('a stranger')]).toEqual([200, 401]);
+  expect([await statusOfDiary(next, 'the old word'), await statusOfDiary(next, 'a stranger')]).toEqual([200, 401]);
 });
 
 test('a rebuild names the databases that an app has created meanwhile with other settings or rights', async () => {

@@ -14,6 +14,7 @@ import type { AccessControl } from '../../replication/services/node-services.ts'
 import type { Databases } from '../../storage/database/databases.ts';
 import type { DocumentRevision } from '../../storage/database/model.ts';
 import { adminsOnlySecurity } from '../../storage/database/settings.ts';
+import { refuseNewAccountDuringRestore } from '../../storage/database/unfinished-restores.ts';
 import { createAccessControl } from '../access/authentication.ts';
 import { isDatabaseAdmin, isDatabaseMember, requireDatabaseMember } from '../access/database-security.ts';
 import type { DynamicClusterConfig } from '../access/dynamic-settings.ts';
@@ -73,6 +74,8 @@ export function createNodeAccessControl(
     clock,
     settings: written,
     beforeCreation: async (name, how) => {
+      // An app's server creates accounts as an admin. The restore itself brings revisions.
+      if (!how.isReplicated) refuseNewAccountDuringRestore(databases);
       await userDatabases.provisioner.beforeCreation(name, how);
       await sharing.deletedAccountCleanup.cleanUpAccount(name);
     },

@@ -6,9 +6,11 @@
  *
  *     { "_id": "_local/tercet-restoring/calendar", "security": { "members": … } }
  *
+ * The entry of `_users` has `"closes_sign_up": true` if the backup has accounts that the cluster lacks.
  * Only server admins read and write these documents, and the cluster's log takes them to every node.
  */
 
+import { failure } from '../../core/errors/errors.ts';
 import type { Databases } from './databases.ts';
 import type { SecurityObject } from './model.ts';
 
@@ -27,6 +29,15 @@ export async function listUnfinishedRestores(databases: Databases): Promise<Read
   for await (const documents of databases.get('_users').localDocuments(unfinishedRestoreIdRange))
     for (const { id } of documents) names.add(id.slice(unfinishedRestoreIdPrefix.length));
   return names;
+}
+
+/** Whoever took the name of an account that is not back yet would get its data. @throws TercetError `service_unavailable` */
+export function refuseNewAccountDuringRestore(databases: Databases): void {
+  const entry = databases.get('_users').readLocal(`${unfinishedRestoreIdPrefix}_users`);
+  if (entry === undefined || JSON.parse(Buffer.from(entry.body).toString()).closes_sign_up !== true) return;
+  const reason =
+    'Accounts are being restored, so none can be created. "tercet status" shows an admin what is left to do.';
+  throw failure('service_unavailable', reason, { retryAfterSeconds: 10 });
 }
 
 /** A restore shuts users out of a database that it creates, by a flag in `_security`. */

@@ -9,7 +9,12 @@ import { openObjectStore } from '../../storage/objects/open-object-store.ts';
 import { NodeAdminRequestError } from '../admin/running-node-client.ts';
 import type { FoundPoint } from '../backup/points/find-point.ts';
 import { refuseEmptyLastPoint } from '../backup/rebuild/hidden-points.ts';
-import { type PointAccounts, refuseNameClashes, takeAccountsBack } from '../backup/rebuild/name-clashes.ts';
+import {
+  type PointAccounts,
+  refuseLateAccounts,
+  refuseNameClashes,
+  takeAccountsBack,
+} from '../backup/rebuild/name-clashes.ts';
 import {
   expectPoints,
   hasRestoredFrom,
@@ -19,6 +24,7 @@ import {
   readRebuildMarker,
   writeRebuildMarker,
 } from '../backup/rebuild/rebuild-steps.ts';
+import { RestoreJournal } from '../backup/restore/journal.ts';
 import type { RestoreRightsReport } from '../backup/restore/rights-report.ts';
 import { formatNameList } from '../reporting/counts.ts';
 import { runBackupOnPoints } from './backup-points.ts';
@@ -39,7 +45,7 @@ const rebuildFlags = {
 
 const description = `Rebuilds a lost cluster on nodes that were started with its options and with empty disks. TARGET is the directory or
 s3://bucket/prefix of its points. The command takes the bucket of attachments over, restores all databases, accounts and replications,
-and stores a full point in TARGET. The old nodes must be gone for good, and apps and sign-up must be off. After an interruption, run it again.
+and stores a full point in TARGET. The old nodes must be gone for good, and apps must be off. After an interruption, run it again.
 
 Exits with 0 when all is back, with 3 when it has named what is lost or differs from the point, with 1 when a node or the
 store fails, and with 2 for a wrong command, a damaged point, or a cluster that has accounts or databases of the point already.`;
@@ -83,7 +89,10 @@ async function rebuild(command: CliCommandContext): Promise<number> {
     ...parseRestoreOptions(values, progress),
     withReplications: true,
     skipsDamaged: true,
-    beforeWriting: () => writeRebuildMarker(node, { ...prepared.marker, phase: 'restoring' }),
+    beforeWriting: async () => {
+      await writeRebuildMarker(node, { ...prepared.marker, phase: 'restoring' });
+      await refuseLateAccounts(node, prepared.accounts);
+    },
     onOtherSettings: (name: string, difference: string) =>
       differences.push(`${name} lacks the settings of the point: ${difference}. "tercet switch" changes them.`),
   };
@@ -128,6 +137,7 @@ async function prepare(
   const hasRestoredDatabases = isResumed || (earlier?.phase !== 'ended' && (await hasRestoredFrom(node, point)));
   const accounts = await refuseNameClashes(node, point, { hasRestoredDatabases, progress });
   const marker: RebuildMarker = { phase: isResumed ? 'restoring' : 'prepared', target, point: point.at, at };
+  if (accounts.size > 0) await (await RestoreJournal.read(node)).closeSignUp();
   await writeRebuildMarker(node, marker);
   await expectPoints(node, point);
   await ownBucket(node, progress);

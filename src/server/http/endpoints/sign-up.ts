@@ -6,6 +6,7 @@
 import { limits } from '../../../core/config/config.ts';
 import { failure } from '../../../core/errors/errors.ts';
 import type { Database } from '../../../storage/database/database.ts';
+import { refuseNewAccountDuringRestore } from '../../../storage/database/unfinished-restores.ts';
 import { userDocumentIdPrefix } from '../../access/user-documents.ts';
 import {
   buildDocumentEdit,
@@ -47,6 +48,7 @@ export async function handleSignUp(exchange: HttpExchange, users: Database): Pro
  */
 async function requireUnused({ services }: HttpExchange, users: Database, id: string): Promise<void> {
   await users.readable(id);
+  refuseNewAccountDuringRestore(services.databases);
   const name = id.slice(userDocumentIdPrefix.length);
   const hasDatabase =
     services.userDatabases?.existsFor(name) === true ||

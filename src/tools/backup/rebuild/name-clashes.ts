@@ -75,7 +75,16 @@ export async function refuseNameClashes(
   );
 }
 
-/** Deletes the revisions of accounts that were created during the restore. @returns sentences that name these accounts */
+/** For the accounts that were created between {@link refuseNameClashes} and the closing of sign-up. @throws OptionsError */
+export async function refuseLateAccounts(node: RunningNodeClient, accounts: PointAccounts): Promise<void> {
+  const clashing = await findClashingAccounts(node, accounts);
+  if (clashing.length === 0) return;
+  throw new OptionsError(
+    `Somebody has just created ${formatAccounts(clashing)}, and would get the data of the old owner. So this run has restored nothing. Stop the apps and sign-up, and start the nodes again with empty directories.`,
+  );
+}
+
+/** Deletes the revisions of accounts that a replication has brought during the restore. @returns sentences that name these accounts */
 export async function takeAccountsBack(node: RunningNodeClient, accounts: PointAccounts): Promise<readonly string[]> {
   const clashing = await findClashingAccounts(node, accounts);
   if (clashing.length === 0) return [];
@@ -90,7 +99,7 @@ export async function takeAccountsBack(node: RunningNodeClient, accounts: PointA
     `Somebody has created ${formatAccounts(clashing)} during the rebuild, and may have read or changed the data of the old owner.`,
     left.length === 0
       ? 'Only the passwords of the point are valid now.'
-      : `That person may still have ${formatAccounts(left)}: stop sign-up, and rebuild again with empty directories.`,
+      : `That person may still have ${formatAccounts(left)}: stop what writes to _users, and rebuild again with empty directories.`,
   ];
 }
 

@@ -1,11 +1,13 @@
 /**
  * What `tercet rebuild` does before and after its restore. Each step may be repeated, so a killed command begins again at the top:
  *
- *     check names ─► write a marker ─► expect points ─► own the bucket ─► restore ─► store a full point ─► end the marker
+ *     check names ─► close sign-up ─► write a marker ─► expect points ─► own the bucket ─► check accounts again
+ *                 ─► restore, which opens sign-up ─► store a full point ─► end the marker
  *
  * 1. The cluster knows the target before it owns the bucket. So no sweep deletes the objects that only the points name.
  * 2. The first point of the new cluster follows the end of the restore. So the newest point never has half of the data.
  * 3. The marker names the point before the restore writes. So no rebuild mixes two points.
+ * 4. The last check of accounts follows the closing of sign-up, and comes before the restore. So no stranger's account meets old data.
  */
 
 import { OptionsError } from '../../../core/config/config.ts';

@@ -37,7 +37,8 @@ interface JournalRecord {
   readonly security?: SecurityObject | undefined;
   readonly run?: PointRestoreRun | undefined;
   /** The restore was only of chosen documents. */
-  readonly partial?: true;
+  readonly partial?: true | undefined;
+  readonly closes_sign_up?: true | undefined;
 }
 
 /** A cluster whose `_users` was deleted keeps no journal. */
@@ -45,12 +46,14 @@ export class RestoreJournal {
   readonly #node: RunningNodeClient;
   readonly #earlier: ReadonlyMap<string, JournalRecord>;
   #run: PointRestoreRun | undefined;
+  #closesSignUp: true | undefined;
   #replacementWrites: Promise<unknown> = Promise.resolve();
   #sourceWrite: Promise<unknown> | undefined;
 
   private constructor(node: RunningNodeClient, earlier: ReadonlyMap<string, JournalRecord>) {
     this.#node = node;
     this.#earlier = earlier;
+    this.#closesSignUp = earlier.get('_users')?.closes_sign_up;
   }
 
   static async read(node: RunningNodeClient): Promise<RestoreJournal> {
@@ -115,8 +118,16 @@ export class RestoreJournal {
     });
   }
 
+  /** Nodes create no account until `_users` is restored, or its restore is given up. */
+  async closeSignUp(): Promise<void> {
+    if (this.#closesSignUp) return;
+    this.#closesSignUp = true;
+    await this.#send('PUT', '_users', { ...this.#earlier.get('_users'), partial: undefined, closes_sign_up: true });
+  }
+
   saveRights(database: string, security: SecurityObject | undefined): Promise<void> {
-    return this.#send('PUT', database, { security, run: this.#run });
+    const closesSignUp = database === '_users' ? this.#closesSignUp : undefined;
+    return this.#send('PUT', database, { security, run: this.#run, closes_sign_up: closesSignUp });
   }
 
   end(database: string): Promise<void> {

@@ -28,7 +28,14 @@ export async function checkRestorePreconditions(
   const { damage, gaps, header, lostAttachments, withFieldRules } = survey;
   const hasFieldRules = database === undefined ? withFieldRules.size > 0 : withFieldRules.has(database);
   if (hasFieldRules) await requireUpgraded(node, 'The setting fields', { mustKnowAll: replaces });
-  const checked = { header, gaps, damage, lostAttachments, allNames: survey.names };
+  const checked = {
+    header,
+    gaps,
+    damage,
+    lostAttachments,
+    allNames: survey.names,
+    accountIds: survey.erased.accountIds,
+  };
   if (database === undefined) return { ...checked, names: await chooseDatabases(survey, node, options) };
   await requireRestorable(database, survey, node, options);
   return { ...checked, names: [database] };

@@ -18,6 +18,7 @@ import { RestoreDamageGuard } from './damage-guard.ts';
 import { forEachDatabaseInBackup } from './database-lines.ts';
 import { DatabaseOverwriter } from './database-overwriter.ts';
 import { DatabaseRestorer } from './database-restorer.ts';
+import { lacksSomeAccount } from './erased-users.ts';
 import { RestoreJournal } from './journal.ts';
 import type { RestoreOptions } from './options.ts';
 import type { DatabaseRestoreResult } from './outcome-tally.ts';
@@ -76,6 +77,8 @@ export async function restoreBackup(
     await overwriteDatabases(overwritten, context);
   };
   const targets = [...new Set([...restored, ...overwritten])].map((name) => as ?? name);
+  const restoresAccounts = !isDryRun && ids === undefined && targets.includes('_users');
+  if (restoresAccounts && (await lacksSomeAccount(node, backup.accountIds))) await journal.closeSignUp();
   await options.beforeWriting?.();
   report.begin(restored.length + overwritten.length);
   if (!isDryRun && ids === undefined) await journal.begin(targets, run, progress);

@@ -49,6 +49,7 @@ export interface CheckedBackup {
   /** The databases to restore. */
   readonly names: readonly string[];
   readonly allNames: readonly string[];
+  readonly accountIds: readonly string[];
 }
 
 /** False for a missing database. */
