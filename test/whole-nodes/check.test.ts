@@ -62,6 +62,15 @@ class Shop {
     await host.tamper([{ kind: 'put', key, value: changed }]);
   }
 
+  /** The new replica is much younger than the others. */
+  async empty(host: Host): Promise<void> {
+    await host.stop();
+    await this.world.time.wait(15_000);
+    host.replaceDisk();
+    await this.world.cluster.start(host);
+    await this.world.time.wait(30_000);
+  }
+
   check(...words: readonly string[]) {
     return Operator.of(this.world).run(runCheckCommand, this.world.cluster.members[0]!, ...words);
   }
@@ -219,6 +228,33 @@ describe.each(setups)('$strategy, regions $regions', ({ regions, strategy }) => 
       expect(await shop.shownAt(odd!)).toEqual(await shop.shownAt(healthy!));
     }));
 
+  it('a node that has bootstrapped does not help the odd node to outvote the right one', () =>
+    expectToHoldOn(regions, async (world) => {
+      const shop = await Shop.create(world, `strategy=${strategy}`);
+      await shop.put('lamp', { _rev: '1-abc', price: 'euros 100' }, '?new_edits=false');
+      const [odd, right, emptied] = world.cluster.members as [Host, Host, Host];
+      const healthy = await shop.shownAt(right);
+      await shop.changeBytes(odd, 'euros 100', 'euros 900');
+      await shop.empty(emptied);
+      // The bootstrap chooses its source, so it may have taken the right bytes.
+      if (!(await shop.shownAt(emptied)).rows[0].includes('euros 900'))
+        await shop.changeBytes(emptied, 'euros 100', 'euros 900');
+      expect(await shop.repair()).toMatchObject({ code: 1, printed: expect.stringContaining('is not known') });
+      expect(await shop.shownAt(right)).toEqual(healthy);
+      await shop.put('lamp', { _rev: '1-abc', price: 'euros 100' });
+      expect((await shop.check()).code).toBe(0);
+    }));
+
+  it('such a node votes once a check has found the replicas equal', () =>
+    expectToHoldOn(regions, async (world) => {
+      const shop = await Shop.create(world, `strategy=${strategy}`);
+      await shop.put('lamp', { _rev: '1-abc', price: 'euros 100' }, '?new_edits=false');
+      await shop.empty(world.cluster.members[2]!);
+      expect((await shop.check()).code).toBe(0);
+      await shop.changeBytes(world.cluster.members[0]!, 'euros 100', 'euros 900');
+      expect(await shop.repair()).toMatchObject({ code: 0, printed: expect.stringContaining('Right: n2, n3.') });
+    }));
+
   it('a silent node is a gap, and prevents a repair', () =>
     expectToHoldOn(regions, async (world) => {
       const shop = await Shop.create(world, `strategy=${strategy}`);
@@ -296,12 +332,10 @@ it.each([0, 1])('an emptied leaderless replica takes the right copy after a chec
     const [odd, emptied] = [world.cluster.members[place]!, world.cluster.members[2]!];
     await shop.changeBytes(odd, 'euros 100', 'euros 900');
     expect((await shop.check()).code).toBe(1);
-    await emptied.stop();
-    emptied.replaceDisk();
-    await world.cluster.start(emptied);
-    await world.time.wait(30_000);
-    const printed = expect.stringContaining(`shop "lamp": ${odd.name} has other bytes`);
-    expect(await shop.repair()).toMatchObject({ code: 0, printed });
+    await shop.empty(emptied);
+    expect((await shop.shownAt(emptied)).rows).toEqual([expect.stringContaining('euros 100')]);
+    await shop.empty(odd);
+    expect((await shop.check()).code).toBe(0);
   }),
 );
 

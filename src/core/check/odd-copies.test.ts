@@ -131,7 +131,7 @@ describe('the verdict about the copies of a document that people write', () => {
 });
 
 describe('the verdict about copies at rest', () => {
-  /** `node@group revision=bytes …`. A leaf with `!` has an attachment, and `?` says that the replica may have forgotten. */
+  /** `node@group revision=bytes …`. A leaf with `!` has an attachment, `?` says that the replica may have forgotten, and a node with `+` is younger than the others. */
   const replica = (text: string): ReplicaReadings => {
     const [name = '', ...words] = text.split(' ');
     const [node = '', group = node] = name.split('@');
@@ -142,13 +142,16 @@ describe('the verdict about copies at rest', () => {
         : { revision, digest, isProven: false, contents: word.endsWith('!') ? digest : undefined };
     });
     const copy = { leaves, ended: [], tombstones: [], mayHaveForgotten: words.length > 0 };
-    return { node, group, readings: [copy, copy, copy] };
+    return { node, group, madeAtMs: node.endsWith('+') ? 60_000 : undefined, readings: [copy, copy, copy] };
   };
 
   it.each([
     ['a large region does not outvote a small one', ['a@east x=1', 'b@east x=1', 'c@east x=1', 'd x=2'], []],
     ['two regions outvote a third one', ['a@east x=1', 'b@east x=1', 'c x=2', 'd x=2'], ['c', 'd']],
     ['two replicas cannot outvote each other', ['a x=1', 'b x=2'], []],
+    ['a copy of a replica has no vote', ['a x=1', 'b x=2', 'c+ x=2'], []],
+    ['nor on a leaf that it lacks', ['a@log x', 'b@log ?', 'c+@log ?'], []],
+    ['two old replicas outvote it', ['a x=1', 'b x=1', 'c+ x=2'], ['a', 'b']],
     ['the only copy of a write is right', ['a x', 'b', 'c'], ['a']],
     ['it may also be a purged one that has returned', ['a x', 'b ?', 'c ?'], []],
     ['a log outvotes a member that has more', ['a@log x', 'b@log ?', 'c@log ?'], ['b', 'c']],

@@ -9,8 +9,9 @@
  *    a difference, and a document that people write all the time is judged too.
  * 2. Proof comes before votes: a history that has ended the leaf, or bytes from which the revision's id follows.
  * 3. The replicas of one log have one vote together, because they have copied each other's mistakes.
- * 4. A leaf that nobody has ended may be the only copy of a write. Only the majority of its own log can say that it is wrong.
- * 5. A repair keeps the body of an odd leaf, but not its attachments. So no verdict removes an attachment that can be read.
+ * 4. A replica that is younger than the others has copied one of them, perhaps the odd one. It has no vote until it was found equal.
+ * 5. A leaf that nobody has ended may be the only copy of a write. Only the majority of its own log can say that it is wrong.
+ * 6. A repair keeps the body of an odd leaf, but not its attachments. So no verdict removes an attachment that can be read.
  */
 
 import type { HlcStamp } from '../document/hlc-stamp.ts';
@@ -40,6 +41,8 @@ export interface ReplicaReadings {
   readonly node: string;
   /** The same for the replicas of one log. */
   readonly group: string;
+  /** When the replica was made. Absent if a check has found the replicas equal since then. */
+  readonly madeAtMs?: number | undefined;
   readonly readings: readonly [InspectedCopy, InspectedCopy, InspectedCopy];
 }
 
@@ -73,6 +76,9 @@ interface Finding {
   readonly odd: readonly OddLeaf[];
   readonly isCertain: boolean;
 }
+
+/** The nodes create their replicas of a new database one after the other, and their clocks differ. */
+const creationSpreadMsMax = 10_000;
 
 /**
  * Undefined: the copies are equal, or only lag.
@@ -176,8 +182,11 @@ function finding(
 }
 
 function votesOfGroups<Vote>({ replicas }: LeafDispute, voteOf: (replica: ReplicaReadings) => Vote | undefined) {
+  const oldestMs = Math.min(...replicas.map(({ madeAtMs = 0 }) => madeAtMs));
+  const ownVoteOf = (replica: ReplicaReadings) =>
+    (replica.madeAtMs ?? 0) > oldestMs + creationSpreadMsMax ? undefined : voteOf(replica);
   const groups = new Set(replicas.map(({ group }) => group));
-  return Array.from(groups, (group) => majorityOf(replicas.filter((each) => each.group === group).map(voteOf)));
+  return Array.from(groups, (group) => majorityOf(replicas.filter((each) => each.group === group).map(ownVoteOf)));
 }
 
 function majorityOf<Vote>(votes: readonly (Vote | undefined)[]): Vote | undefined {

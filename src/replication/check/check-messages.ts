@@ -49,6 +49,7 @@ export const checkResponseShapes = {
   }),
   inspect: json.object({
     group: json.string,
+    madeAtMs: json.number.optional(),
     copies: json.array(
       json.objectOf<InspectedCopy>({
         leaves: json.array(

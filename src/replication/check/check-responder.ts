@@ -5,6 +5,7 @@ import { type DocumentDigest, digestOfDocumentRange } from '../../core/check/rep
 import { parseRevision } from '../../core/document/graph/revision.ts';
 import { failure } from '../../core/errors/errors.ts';
 import { sha256Digest128 } from '../../core/runtime/digest.ts';
+import { readCheckRecord } from '../../storage/database/check-record.ts';
 import type { Database } from '../../storage/database/database.ts';
 import type { Databases } from '../../storage/database/databases.ts';
 import { LeafDigestReader } from '../../storage/database/repair/leaf-digests.ts';
@@ -48,7 +49,7 @@ export async function respondToCheckRequest(
       return LeafDigestReader.use(database, async (reader) => {
         const copies = [];
         for (const { elsewhere, id } of request.documents) copies.push(await reader.inspect(id, elsewhere));
-        return { group: database.incarnation, copies };
+        return { group: database.incarnation, madeAtMs: madeAtMsIfUnchecked(context.databases, database), copies };
       });
     case 'catch_up':
       return { hasCaughtUp: await context.catchUp(database.name, request.peers) };
@@ -67,6 +68,11 @@ async function findReplica(context: CheckResponderContext, { database, identity 
   if (!isHere()) throw failure('service_unavailable', 'It does not have this database at present.');
   readiness.requireReadable(database);
   return databases.get(database);
+}
+
+function madeAtMsIfUnchecked(databases: Databases, { name }: Database): number | undefined {
+  const [madeAtMs = 0, { equal_at: equalAt }] = [databases.madeAtMs(name), readCheckRecord(databases)];
+  return madeAtMs > (equalAt === undefined ? 0 : Date.parse(equalAt)) ? madeAtMs : undefined;
 }
 
 async function digestRanges(

@@ -33,6 +33,7 @@ export class CheckStepRunner {
   /** The nodes that have answered every request so far. */
   readonly #nodes: Set<string>;
   readonly #replicas = new Map<string, CheckedReplica>();
+  readonly #madeAtMs = new Map<string, number | undefined>();
   readonly #gaps: string[] = [];
   readonly #suspects: string[] = [];
   #documents = 0;
@@ -98,7 +99,7 @@ export class CheckStepRunner {
     return ids.flatMap((id, at) => {
       const replicas = Array.from(this.#nodes, (node) => {
         const readings = [first.get(node)![at]!, second.get(node)![at]!, third.get(node)![at]!] as const;
-        return { node, group: this.#replicas.get(node)!.group, readings };
+        return { node, group: this.#replicas.get(node)!.group, madeAtMs: this.#madeAtMs.get(node), readings };
       });
       const found = judgeDocumentCopies(replicas, { hasCaughtUp });
       // A replica that was left out might have changed the vote.
@@ -117,7 +118,8 @@ export class CheckStepRunner {
       };
     });
     return this.#askEach(this.#nodes, async (node) => {
-      const { copies, group } = await this.#options.ask(node, 'inspect', { documents });
+      const { copies, group, madeAtMs } = await this.#options.ask(node, 'inspect', { documents });
+      this.#madeAtMs.set(node, madeAtMs);
       if (group !== this.#replicas.get(node)!.group)
         this.#leaveOut(node, `${node}: Its replica was replaced meanwhile.`);
       return copies;

@@ -33,20 +33,18 @@ export interface CheckRecord {
   readonly differing: readonly DifferingDatabase[];
 }
 
-/** Each is a row in every status. */
-const differingDatabasesMax = 100;
-
 /** A difference stays on the record until a complete run over its database finds none. */
 export function addOutcomeToCheckRecord(record: CheckRecord, outcome: CheckOutcome, nowMs: number): CheckRecord {
   const { complete, databases, differing } = outcome;
+  const [found, compared] = [new Set(differing.map(({ database }) => database)), databases && new Set(databases)];
   const isOutdated = ({ database }: DifferingDatabase) =>
-    differing.some((each) => each.database === database) || (complete && (databases?.includes(database) ?? true));
+    found.has(database) || (complete && (compared?.has(database) ?? true));
   const now = new Date(nowMs).toISOString();
   const isEqual = databases === undefined && complete && differing.length === 0;
   return {
     checked_at: databases === undefined ? now : record.checked_at,
     equal_at: isEqual ? now : record.equal_at,
-    differing: [...differing, ...record.differing.filter((each) => !isOutdated(each))].slice(0, differingDatabasesMax),
+    differing: [...differing, ...record.differing.filter((each) => !isOutdated(each))],
   };
 }
 

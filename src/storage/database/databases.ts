@@ -57,6 +57,8 @@ interface CatalogRecord {
   readonly incarnation: string;
   /** Absent in records of databases that only this node knows. */
   readonly replication?: DatabaseReplicationConfig;
+  /** When this node created the replica, or replaced it as a whole. Absent for one of 0.5.0 or earlier. */
+  readonly madeAtMs?: number | undefined;
 }
 
 /** The settings on which a group has agreed for a database that all its nodes create. */
@@ -111,6 +113,7 @@ export class Databases {
   readonly #holds = new CompactionHolds();
   readonly #open = new Map<string, Database>();
   readonly #numbers = new Map<string, number>();
+  readonly #madeAtMs = new Map<string, number | undefined>();
   readonly #replications = new Map<string, DatabaseReplicationConfig>();
   readonly #listeners = new Set<(update: DatabaseCatalogEvent) => void>();
   readonly #recordListeners = new Set<(name: string) => void>();
@@ -244,9 +247,9 @@ export class Databases {
     return this.#runExclusive(async () => {
       validateDatabaseName(name);
       if (this.#open.has(name)) throw failure('file_exists');
-      const { random, store } = this.#context;
+      const { clock, random, store } = this.#context;
       const { number, taken } = this.#nextNumber();
-      const record: CatalogRecord = { number, incarnation: random.hex(8), ...options };
+      const record: CatalogRecord = { number, incarnation: random.hex(8), madeAtMs: clock.now(), ...options };
       const operations = [taken, ...restoreSettingsToNewUsersDb(store, name, number), putRecord(name, record)];
       if (settings !== undefined) {
         const key = new DatabaseKeyBuilder(number).single(databaseKeyKinds.settings);
@@ -325,7 +328,7 @@ export class Databases {
   ): Promise<void> {
     return this.#runExclusive(async () => {
       const { incarnation } = this.get(name);
-      const record: CatalogRecord = { number: this.#numbers.get(name)!, incarnation, replication };
+      const record = { number: this.#numbers.get(name)!, incarnation, replication, madeAtMs: this.madeAtMs(name) };
       await this.#context.store.commit([putRecord(name, record), ...withIt]);
       this.#record(name, replication);
     });
@@ -335,6 +338,11 @@ export class Databases {
   numberOf(name: string): number {
     this.get(name);
     return this.#numbers.get(name)!;
+  }
+
+  /** What the replica has from before this time is a copy of another one. Undefined: it is of 0.5.0 or earlier. */
+  madeAtMs(name: string): number | undefined {
+    return this.#madeAtMs.get(name);
   }
 
   /**
@@ -370,8 +378,10 @@ export class Databases {
       const gone = before.map((name) => this.numberOf(name)).filter((number) => !kept.has(number));
       const marker = Buffer.from('replaced');
       const doomed = await mapInTimeSlices(allDatabasesTenant, gone, (each) => putOf(droppedDatabaseKey(each), marker));
+      const madeAtMsOf = ({ name, number }: DatabaseToSwapIn) =>
+        this.#numbers.get(name) === number ? this.madeAtMs(name) : this.#context.clock.now();
       const placing = await mapInTimeSlices(allDatabasesTenant, staying, (each) => [
-        ...placeOperations(each),
+        ...placeOperations(each, madeAtMsOf(each)),
         this.compactions.unnamed.add(each.number, 'survey'),
       ]);
       let isDurable = false;
@@ -432,7 +442,7 @@ export class Databases {
   }
 
   /** Only {@link open} and the methods that create databases may call this. */
-  async load(name: string, { number, incarnation, replication }: CatalogRecord): Promise<Database> {
+  async load(name: string, { number, incarnation, madeAtMs, replication }: CatalogRecord): Promise<Database> {
     const { clock, digest, runValidation, node, onBackgroundFailure, random, store } = this.#context;
     const routeWrites = this.#routeWrites;
     // Every field is spelled out, because V8 gives an object with spread fields a description of its own in memory.
@@ -467,6 +477,7 @@ export class Databases {
     if (!this.#open.has(name)) this.#sortedNames = undefined;
     this.#open.set(name, database);
     this.#numbers.set(name, number);
+    this.#madeAtMs.set(name, madeAtMs);
     // The node may have told the leader of a switch where this replica ends, and remembers nothing of that.
     database.gate.follow(replication?.switching?.closed);
     database.gate.freeze();
@@ -592,6 +603,7 @@ export class Databases {
   #forget(name: string): void {
     this.#open.delete(name);
     this.#numbers.delete(name);
+    this.#madeAtMs.delete(name);
     this.refusals.forget(name);
     this.#sortedNames = undefined;
     this.#record(name, undefined);
@@ -635,8 +647,11 @@ export function validateDatabaseName(name: string): void {
   if (!legal) throw failure('illegal_database_name', `Name: '${name}'. ${ILLEGAL_NAME}`);
 }
 
-function placeOperations({ isWorthKeeping: _, name, ...record }: DatabaseToSwapIn): StoreOperation[] {
-  return [putRecord(name, record), { kind: 'delete', key: droppedDatabaseKey(record.number) }];
+function placeOperations(
+  { isWorthKeeping: _, name, ...record }: DatabaseToSwapIn,
+  madeAtMs: number | undefined,
+): StoreOperation[] {
+  return [putRecord(name, { ...record, madeAtMs }), { kind: 'delete', key: droppedDatabaseKey(record.number) }];
 }
 
 function putRecord(name: string, record: CatalogRecord): StoreOperation {

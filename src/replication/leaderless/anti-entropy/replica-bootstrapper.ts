@@ -112,7 +112,7 @@ export class ReplicaBootstrapper extends BackgroundTask {
     const { antiEntropy, liveness, log, oddNodesOf, sets } = this.#options;
     const { state } = bootstrap;
     const isEnough = () => state.isComplete(set.settings, sets.byIdentity(set.identity) ?? set);
-    // A replica keeps the first bytes that it gets for a revision, and two odd copies would outvote the right one.
+    // A replica keeps the first bytes that it gets for a revision, and would show the odd ones to readers.
     const odd = oddNodesOf(set.database.name);
     const owners = set.owners.toSorted((one, other) => Number(odd.includes(one)) - Number(odd.includes(other)));
     for (const peer of owners) {
