@@ -53,7 +53,7 @@ export function createEmbeddedDatabasesApi(
       ),
     load: async (...all) => guarded(await databases.load(...all)),
     get(name) {
-      readiness.requireReadable(name);
+      readiness.requireReadable(name, 'Ask over HTTP.');
       return guarded(databases.get(name));
     },
     // Listeners run within a commit, so an error of theirs would make a stored write look failed.

@@ -92,9 +92,10 @@ export class NodeReadinessGate implements ReadinessService {
 
   /**
    * For callers that can neither wait nor ask another node. They may read data that is complete but stale.
+   * @param advice for a caller who could reach another owner of a leaderless database
    * @throws TercetError `service_unavailable`
    */
-  requireReadable(database: string): void {
+  requireReadable(database: string, advice?: string): void {
     const { databases, leaderless, stage } = this.#context;
     const reason = databases.has(database)
       ? this.#notReadyReasonOf(database, 'read', stage.current === 'returning' ? 'whole' : stage.current)
@@ -102,11 +103,8 @@ export class NodeReadinessGate implements ReadinessService {
     if (reason !== undefined && reason !== 'returning') throw this.#refusal(reason, database);
     const placement = leaderless.placementOf(database);
     if (placement === undefined || placement.isCaughtUp) return;
-    const owners = placement.owners.join(', ');
-    throw failure(
-      'service_unavailable',
-      `This node has no complete replica of ${database}, whose owners are ${owners}. Ask over HTTP.`,
-    );
+    const lack = `This node has no complete replica of ${database}, whose owners are ${placement.owners.join(', ')}.`;
+    throw failure('service_unavailable', advice === undefined ? lack : `${lack} ${advice}`);
   }
 
   #blockerOf(database: string, use: ReplicaRequestKind): Blocker | undefined {
