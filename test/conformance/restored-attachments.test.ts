@@ -208,3 +208,24 @@ test('--replace warns that devices bring damage back, also in a dry run, and onl
     expect(await restore(`--database shop ${words}`)).toEqual({ code: 0, text: expect.stringMatching(warning) });
   expect((await restore('--database shop --as new --replace')).text).not.toContain('devices');
 });
+
+test.each(['retry', 'attach', 'restore'])(
+  'a device stops listing a version as lost once %s has brought its photo back',
+  async (way) => {
+    const { losePhoto, restore, world } = await shopWithPoint();
+    const credentials = { name: 'root', password: 'word' };
+    const device = openDevice(world.nodes[0]!.url, { credentials, storage: memoryStorage() });
+    onTestFinished(() => device.close());
+    const shop = device.database('shop');
+    await shop.attachment('lamp', 'photo');
+    const copy = await losePhoto();
+    expect(await restore('--database shop --replace --skip-damaged')).toMatchObject({ code: 3 });
+    await expect.poll(() => shop.sync.refused, { timeout: 20_000 }).toMatchObject([{ id: 'lamp', error: 'lost' }]);
+    const lost = shop.sync.refused[0]!;
+    if (way === 'retry') await shop.retry(lost);
+    else if (way === 'restore') await restore(`--database shop --attachments ${copy}`);
+    else await shop.attach((await shop.get('lamp'))!, 'photo', (await shop.refusedAttachment(lost, 'photo'))!);
+    await expect.poll(() => world.has('/shop/lamp/photo', photo)).toBe(true);
+    await expect.poll(() => shop.sync.refused).toEqual([]);
+  },
+);

@@ -209,3 +209,26 @@ describe.each([
       expect([await idsIn(notes), await idsIn(remote), lostIn(notes)]).toEqual([[], [], ['lost b']]);
     });
 });
+
+it.each([
+  ['goes', {}, []],
+  ['stays if its number is a count of votes', { fields: { n: 'counter' } }, ['lost a']],
+] as const)('a lost version that somebody makes again %s', async (_, rules, listed) => {
+  const settings = { strategy: 'multi-leader', ...rules } as const;
+  const world = await LoneNode.withNotes(settings);
+  const remote = world.client.database<Note>('notes');
+  await remote.put({ _id: 'a', n: 0 });
+  const docs = await collect(remote.all());
+  await remote.update('a', patch({ n: 2 }));
+  const { notes, offline } = world.phone('notes');
+  await notes.synced();
+  await offline(async () => {
+    await world.client.deleteDatabase('notes');
+    await world.client.createDatabase('notes', settings);
+    await world.post('/notes/_bulk_docs', { new_edits: false, docs });
+  });
+  await expect.poll(() => lostIn(notes)).toEqual(['lost a']);
+  for (const n of [1, 2]) await remote.update('a', patch({ n }));
+  await expect.poll(() => notes.get('a')).toMatchObject({ n: 2 });
+  expect(lostIn(notes)).toEqual(listed);
+});

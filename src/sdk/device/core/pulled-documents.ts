@@ -14,6 +14,7 @@ import {
   type RevisionGraph,
   unionRevisionGraphs,
 } from '../../../core/document/graph/revision-graph.ts';
+import { hasSameTextContent } from '../../../core/document/same-content.ts';
 import { assert } from '../../../core/errors/errors.ts';
 import {
   liveLeafRevisionsOf,
@@ -63,7 +64,7 @@ export function applyPulledDocument(
     versions: joinedVersions(entry, pulled, theirs, context),
     unsent: entry.unsent?.filter((revision) => !isThere(revision)),
     refused: entry.refused
-      ?.filter(({ rev }) => !findRevisionGraphNode(theirs, rev))
+      ?.filter((edit) => !findRevisionGraphNode(theirs, edit.rev) && !hasReturnedUnderAnotherId(edit, pulled, context))
       .map((edit) => withReturnedAttachments(edit, pulled)),
     isStale: cut ? entry.isStale : undefined,
   };
@@ -73,6 +74,16 @@ export function applyPulledDocument(
   if (hasDoubtedSide && source === 'feed') return { ...known, isStale: true };
   const isOver = known.sides < 2 && pulled.sides < 2 && unknownThere.length === 0 && !hasUnsentRevisions(known);
   return resolveDeviceConflict(isOver ? { ...known, isParty: undefined } : known, context);
+}
+
+/** Somebody may make a lost version again, as by attaching its lost photo. Under `fields`, equal numbers may stand for different votes. */
+function hasReturnedUnderAnotherId(
+  edit: RefusedDocumentVersion,
+  pulled: SyncedDocument,
+  { rules }: DeviceWriteContext,
+) {
+  if (!edit.history || edit.deleted || rules) return false;
+  return deviceEntryLiveLeaves(pulled).some((side) => hasSameTextContent(edit, side));
 }
 
 /** A refused edit may go without the attachments that nobody had. Once the node shows one again, a retry must not delete it. */
