@@ -1,6 +1,6 @@
 /** A login that is missing for a moment holds a device up only for that moment. */
 
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { openNode } from '../../src/node.ts';
 import { connect, type TercetClient } from '../../src/sdk/client/client.ts';
 import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
@@ -51,20 +51,29 @@ it.each([
   expect([device.user, await idsIn(remote)]).toEqual(['test:ann', await idsIn(notes)]);
 });
 
-it.each([
-  ['a cookie', {}, true],
-  ['a password', { credentials: { name: 'cleo', password: 'a long password' } }, false],
-])('after a 401 for %s, a device tries again only if that cannot lock its person out', async (_, options, retries) => {
+it('after a 401 for its cookie, a device tries again', async () => {
   const remote = await created();
-  const { device, line, notes } = lone.phone(remote.name, options);
+  const { device, line, notes } = lone.phone(remote.name);
   await device.signIn('cleo', 'a long password');
   await notes.synced();
   line.fetch = async () => Response.json({ error: 'unauthorized', reason: 'who?' }, { status: 401 });
   await notes.put({ _id: 'a' });
   await expect.poll(() => notes.sync.state).toBe('signed-out');
   line.fetch = lone.fetch;
-  if (retries) await expect.poll(() => idsIn(remote)).toEqual(['a']);
-  else await expect(notes.sent({ deadlineMs: 300 })).rejects.toMatchObject({ status: 401 });
+  await expect.poll(() => idsIn(remote)).toEqual(['a']);
+});
+
+it('a password that has never worked is tried again only for a step of the program', async () => {
+  const remote = await created();
+  const credentials = { name: 'emil', password: 'a long password' };
+  const onFault = vi.fn();
+  const { device, notes } = lone.phone(remote.name, { credentials, onFault });
+  await remote.setAccess({ members: { names: ['emil'] } });
+  await expect(notes.synced({ deadlineMs: 300 })).rejects.toMatchObject({ status: 401 });
+  await root.signUp(credentials.name, credentials.password);
+  expect([notes.sync.state, onFault.mock.calls.length]).toEqual(['signed-out', 1]);
+  await device.signIn(credentials.name, credentials.password);
+  await notes.synced();
 });
 
 it('the list of shared databases goes on by itself', async () => {

@@ -219,12 +219,11 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
     let listening: { readonly url: string | undefined; readonly syncTabSignal: AbortSignal; stop(): void } | undefined;
     for (let failures = 0; !this.#signal.aborted; ) {
       let outcome: 'settled' | 'unsettled' | 'failed' | 'refused';
+      const isAsked = this.#isRefreshRequested || !this.#hasFetched;
       this.#isRefreshRequested = false;
       try {
         await this.#read();
-        const hasCreated = await this.#createAll();
-        const isCurrent = await this.refresh();
-        outcome = (await this.#sendInitialTitles()) && isCurrent && hasCreated ? 'settled' : 'unsettled';
+        outcome = (await nodes.runSyncRound(() => this.#sync(), isAsked)) ? 'settled' : 'unsettled';
       } catch (error) {
         if (this.#signal.aborted) break;
         onFault(error);
@@ -247,6 +246,13 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
       const restMs = outcome === 'settled' || outcome === 'refused' ? Infinity : syncBackOffMs(failures);
       if (!this.#isRefreshRequested) await this.#rest(restMs * (0.5 + Math.random()));
     }
+  }
+
+  /** Gives false if a part has to be tried again. */
+  async #sync(): Promise<boolean> {
+    const hasCreated = await this.#createAll();
+    const isCurrent = await this.refresh();
+    return (await this.#sendInitialTitles()) && isCurrent && hasCreated;
   }
 
   async #rest(ms: number): Promise<void> {

@@ -19,6 +19,7 @@ import { basicAuthorization, normalizeBaseUrl } from '../../client/requests/wire
 import type { Addresses, DeviceOptions } from '../ports/device-types.ts';
 import { ConcurrencyLimiter } from './concurrency-limiter.ts';
 import { crossTabStreamOf } from './cross-tab-notifications.ts';
+import { PasswordRetries } from './password-retries.ts';
 
 export interface DeviceRequestOptions {
   readonly method?: string;
@@ -55,6 +56,7 @@ export class DeviceHttpClient {
   deltasUrl: string | undefined;
   user: string | undefined;
   readonly pulls = new ConcurrencyLimiter(pullsMax);
+  readonly #passwordRetries = new PasswordRetries();
   readonly #positions = new Map<string, () => string | undefined>();
   readonly #notifications = new ChangeNotificationStream({
     open: ({ databases, subscriptions }, signal, read) => {
@@ -101,15 +103,22 @@ export class DeviceHttpClient {
     return Boolean(this.#options.token);
   }
 
-  /**
-   * Whether a 401 may pass by itself: a provider has a token again, or a rebuilt cluster has the account of the cookie again. A
-   * password is not tried again, because the node would lock the person out.
-   */
+  /** Whether a 401 may pass by itself: a provider has a token again, or a rebuilt cluster has the account again. */
   get retriesLogin(): boolean {
+    return this.user !== undefined && (!this.#sendsPassword || this.#passwordRetries.wasAccepted);
+  }
+
+  get #sendsPassword(): boolean {
     const { credentials, headers } = this.#options;
-    const sendsPassword =
-      credentials?.name === this.user || /^basic /i.test(new Headers(headers).get('authorization') ?? '');
-    return this.user !== undefined && (this.hasToken || !sendsPassword);
+    return (
+      (credentials !== undefined && credentials.name === this.user) ||
+      /^basic /i.test(new Headers(headers).get('authorization') ?? '')
+    );
+  }
+
+  /** Runs a round of a sync, which begins with a request. See {@link PasswordRetries.run}. */
+  runSyncRound<Result>(round: () => Promise<Result>, isAsked: boolean): Promise<Result> {
+    return this.#sendsPassword ? this.#passwordRetries.run(round, isAsked) : round();
   }
 
   /** Calls back when the database may have changed at the present node. The signal or the returned function stops that. */

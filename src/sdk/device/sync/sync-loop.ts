@@ -48,6 +48,8 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
   let fetching = Promise.resolve();
   let schedule = initialSyncSchedule;
   let isBehind = true;
+  /** The loop has just begun, or the person has come back to the tab. */
+  let isAsked = true;
   let node: string | undefined;
   let progress: PullProgress = { isResumed: true };
   let timer: ReturnType<typeof setTimeout> | undefined;
@@ -56,7 +58,9 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
   const wake = () => step({ kind: 'wake' });
   const requestPull = () => step({ kind: 'due', work: 'pull' });
   const batches = createBatchReceiver(link, requestPull, requestPrefetch);
-  const prefetch = link.attachments && createAttachmentPrefetcher(link, requestPrefetch);
+  // While the sync fails, a download might send a refused password. The next good pull goes on with it.
+  const prefetch =
+    link.attachments && createAttachmentPrefetcher(link, () => syncFailureOf(schedule) || requestPrefetch());
   const onChange: ChangeListener = (news) => (news ? batches.take(news) : requestPull());
   const requestPush = () =>
     (replica.pending().some(hasUnsentRevisions) || receipts.resend(pusher.receiver)) &&
@@ -121,10 +125,12 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
     await batches.pause();
     progress = { isResumed: progress.isResumed, batches };
     const onAnswer = () => detectNodeChange() && reportStatus();
-    isBehind = await nodes.pulls.run(
-      () => pullDocumentsIntoDevice(link, progress, onAnswer),
-      replica.pending().some(hasUnsentRevisions),
-    );
+    const pull = () => {
+      const pulling = nodes.runSyncRound(() => pullDocumentsIntoDevice(link, progress, onAnswer), isAsked);
+      isAsked = false;
+      return pulling;
+    };
+    isBehind = await nodes.pulls.run(pull, replica.pending().some(hasUnsentRevisions));
     requestPush();
     if (isBehind) return void requestPull();
     const { lag, last } = progress;
@@ -171,7 +177,10 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
     // The browser has deleted the storage, or the app has discarded an edit or written to a partial entry.
     if (!isBehind && (!replica.pages.facts.isFilled || replica.pending().some(awaitsAnswerById))) requestPull();
   });
-  onWindowEvents(['online', 'offline', 'visibilitychange'], signal, wake);
+  onWindowEvents(['online', 'offline', 'visibilitychange'], signal, () => {
+    isAsked = true;
+    wake();
+  });
   onAbort(signal, () => {
     stop();
     clearTimeout(timer);
