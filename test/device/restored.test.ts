@@ -226,6 +226,6 @@ describe('a shared database that a server admin deletes', () => {
     const { name } = await shared();
     await world.root.deleteDatabase(name);
     const { device } = await world.phone(newcomer());
-    expect(await (await device.request(`/_shared?missing=${name}`)).json()).not.toHaveProperty('deleted_by_admin');
+    expect(await (await device.request(`/_shared?missing=${name}`)).json()).toMatchObject({ deleted_by_admin: false });
   });
 });

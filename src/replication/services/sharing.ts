@@ -103,6 +103,8 @@ export interface DatabaseSharingServices {
   presentRun(): Promise<string | undefined>;
   /** Whether the data directory was put back to a time before that run. */
   isRunLost(run: string): boolean;
+  /** A database with the name of a shared one may be shared if the disk has damaged its rights. */
+  isSharedOrUnreadable(database: string): boolean;
   /** False while this node cannot read the rights of some database, so that lists may lack it. */
   readonly knowsAll: boolean;
   /** Calls back when the person's databases, their titles or the templates have changed. The returned function stops that. */

@@ -86,6 +86,10 @@ export class DatabaseSharing implements DatabaseSharingServices {
     return this.#index.templateOf(database);
   }
 
+  isSharedOrUnreadable(database: string): boolean {
+    return this.#index.isSharedOrUnreadable(database);
+  }
+
   titleOf(database: string): string | undefined {
     return this.#index.titleOf(database);
   }

@@ -16,7 +16,6 @@ import { limits } from '../../core/config/config.ts';
 import type { JsonObject } from '../../core/document/json/json-values.ts';
 import { failure, TercetError } from '../../core/errors/errors.ts';
 import type { AuditTrail } from '../../core/runtime/audit-trail.ts';
-import type { Logger } from '../../core/runtime/logger.ts';
 import type { Clock } from '../../core/runtime/ports.ts';
 import type { ClusterNode } from '../../replication/cluster/cluster.ts';
 import { DocumentIdLocks } from '../../replication/log/writes/document-id-locks.ts';
@@ -76,7 +75,6 @@ export interface LeaderSideSharingCommandsContext {
     readonly log: Pick<ClusterNode['log'], 'barrier' | 'requireLeading' | 'whenApplied'>;
   };
   readonly databases: Databases;
-  readonly log: Logger;
   readonly index: SharedDatabaseIndex;
   readonly templates: DatabaseTemplateCache;
   /** Whether the person's account is deleted. */
@@ -130,8 +128,9 @@ export class LeaderSideSharingCommands implements DatabaseSharingCommands {
     await this.#afterReadBarrier(name, async () => {
       if (by.isAdmin) {
         // A replacement keeps the database in its people's lists.
-        const security = readDatabasesReplacedByRestore(databases).has(name) ? undefined : index.securityOf(name);
-        return this.#delete(name, security && { security, commit: cluster.status().commit });
+        const isReplaced = readDatabasesReplacedByRestore(databases).has(name);
+        if (isReplaced || !index.isSharedOrUnreadable(name)) return this.#delete(name);
+        return this.#delete(name, { security: index.securityOf(name), commit: cluster.status().commit });
       }
       const { security } = this.#find(name, by);
       if (index.templateOf(name) === undefined) requireServerAdmin(by);
@@ -141,13 +140,8 @@ export class LeaderSideSharingCommands implements DatabaseSharingCommands {
   }
 
   async #delete(name: string, byAdmin?: Parameters<typeof recordSharedDatabaseDeletion>[2]): Promise<void> {
-    const { cluster, databases, log } = this.#context;
-    await recordSharedDatabaseDeletion(databases, name, byAdmin).catch((err: unknown) => {
-      // A deletion is the way to make room on a full disk.
-      if (!(err instanceof TercetError) || err.status !== 507) throw err;
-      log.warn({ err, database: name }, 'devices may delete their copies, because the deletion cannot be recorded');
-    });
-    await cluster.deleteDatabase(name);
+    await recordSharedDatabaseDeletion(this.#context.databases, name, byAdmin);
+    await this.#context.cluster.deleteDatabase(name);
   }
 
   async invite(

@@ -45,7 +45,11 @@ export class SharedDatabaseIndex {
     return entry?.security && entry.template;
   }
 
-  /** Undefined for a database that is not shared. A damaged one has the rights that were last read. */
+  isSharedOrUnreadable(database: string): boolean {
+    return this.templateOf(database) !== undefined || this.#unreadable.has(database);
+  }
+
+  /** Undefined for a database that is not shared. A damaged one has the rights that this run of the node has last read, if any. */
   securityOf(database: string): SecurityObject | undefined {
     return this.#entries.get(database)?.security;
   }

@@ -29,8 +29,8 @@ export interface SharedDatabasesResponse {
   readonly rewound?: true;
   /** Goes with the position, from a node without peers. */
   readonly run?: string;
-  /** A server admin has deleted the database that `?missing=` names, and none of its people. */
-  readonly deleted_by_admin?: true;
+  /** Whether a server admin has deleted the database that `?missing=` names. Undefined: a node before 0.6.0 may have deleted it. */
+  readonly deleted_by_admin?: boolean;
   readonly templates: readonly string[];
   readonly databases: readonly SharedDatabase[];
 }

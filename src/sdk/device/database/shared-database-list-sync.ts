@@ -188,6 +188,20 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
     return this.request('GET', `/_shared${query.length > 0 ? '?' : ''}${query.join('&')}`, { signal: this.#signal });
   }
 
+  /** Where the nodes cannot tell who has deleted a database, it may have been an admin. A removal leaves the database there. */
+  async #fetchCause(listing: StoredSharedDatabaseList, name: string): Promise<SharedDatabasesResponse> {
+    const list = await this.#fetchList(listing, name);
+    const isDeleted = () =>
+      this.request('GET', `/${name}`, { signal: this.#signal }).then(
+        () => false,
+        (error) => {
+          if (!hasHttpStatus(error, 403, 404)) throw error;
+          return error.status === 404;
+        },
+      );
+    return { ...list, deleted_by_admin: list.deleted_by_admin ?? (await isDeleted()) };
+  }
+
   /** Removes the documents and files of a database, and gives whether versions are left. */
   async clearDatabase(name: string, kept: Kept): Promise<boolean> {
     const replica = this.#replicaOf(name);
@@ -314,7 +328,7 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
       const isRestored = rewound || earlier?.includes(name);
       if (templates.includes(parseSharedDatabaseName(name)?.template ?? '')) {
         const cause =
-          isRestored || !rights[name] || rights[name] === 'none' ? undefined : await this.#fetchList(listing, name);
+          isRestored || !rights[name] || rights[name] === 'none' ? undefined : await this.#fetchCause(listing, name);
         // Invariant 2. Another node may have answered, or the person may have joined again.
         if (cause && (!cause.current || (await transactOnSharedDatabaseList(this.#options)).turn !== listing.turn)) {
           isDecided = false;

@@ -166,7 +166,7 @@ export async function handleDeleteDatabase(exchange: HttpExchange): Promise<void
   }
   const { cluster, databases, sharing } = exchange.services;
   if (isByManager && !databases.has(name)) throw databaseNotFoundError();
-  if (isByManager || sharing?.templateOf(name) !== undefined) await sharing?.changes.delete(name, exchange.principal);
+  if (isByManager || sharing?.isSharedOrUnreadable(name)) await sharing?.changes.delete(name, exchange.principal);
   else if (cluster?.isInCatalog(name) === true) await cluster.deleteDatabase(name);
   else await databases.delete(name);
   sendJsonResponse(exchange, 200, { ok: true });

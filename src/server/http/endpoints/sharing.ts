@@ -8,6 +8,7 @@ import { limits } from '../../../core/config/config.ts';
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import { failure } from '../../../core/errors/errors.ts';
 import { formatUnknownNameMessage } from '../../../core/errors/nearest-name.ts';
+import { isEarlierRelease, packageVersion } from '../../../core/runtime/version.ts';
 import {
   type DatabaseSharingServices,
   grantableRights,
@@ -162,11 +163,15 @@ function listPositionOf(exchange: HttpExchange, run: string | undefined): object
   const seen = mark ? parseSharedDatabasesCursor(mark) : undefined;
   const isRewound = (seen && wasClusterRolledBack(history, seen)) || (seenRun && sharing.isRunLost(seenRun));
   const isByAdmin = missing && sharing.wasDeletedByAdmin(missing, principal, seen?.commit ?? 0);
+  // An earlier release records no deletion while it leads.
+  const mayLackRecord = history.members.some(({ name }) =>
+    isEarlierRelease(cluster.releaseOf(name) ?? packageVersion, '0.6.0'),
+  );
   return {
     mark: formatSharedDatabasesCursor(history),
     run,
     ...(isRewound && { rewound: true }),
-    ...(isByAdmin && { deleted_by_admin: true }),
+    ...(missing && (isByAdmin || !mayLackRecord) && { deleted_by_admin: isByAdmin }),
   };
 }
 
