@@ -7,6 +7,7 @@ import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { englishClusterHealthTexts } from '../../src/core/overview/health-messages.ts';
 import { summarizeClusterHealth } from '../../src/core/overview/health-summary.ts';
 import { openNode } from '../../src/node.ts';
+import { connect } from '../../src/sdk/client/client.ts';
 import { runBackupCommand } from '../../src/tools/cli/backup.ts';
 import { runRebuildCommand } from '../../src/tools/cli/rebuild.ts';
 import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
@@ -21,9 +22,9 @@ afterAll(() => files.close());
 const headers = { authorization: `Basic ${btoa('root:word')}` };
 const photo = randomBytes(300_000);
 
-async function openEmpty(attachments: string) {
+async function openEmpty(attachments: string, { signUp = true } = {}) {
   const access = { admins: { root: 'word' }, secret: 'the secret of the cluster', passwordIterations: 10 };
-  const users = { signUp: true, perUser: true };
+  const users = { signUp, perUser: true };
   const node = await openNode({
     ...access,
     ...users,
@@ -243,14 +244,16 @@ test('whenever a stranger asks for an old name, either that or the rebuild is re
   expect([...endings]).toEqual(['201 2', '503 0', '409 0']);
 }, 120_000);
 
-test('sign-up stays closed after an interrupted rebuild, which status names, until an admin gives that up', async () => {
+test('sign-up stays closed after an interrupted rebuild, which status names, until an admin gives the accounts up', async () => {
   const { next, points } = await lostClusterOfBen();
   await interruptAt(/^\/_backup\/targets$/, points, next);
   expect(await trySignUp(next, 'zoe')).toBe(201);
   await interruptAt(/^\/_cluster\/overview$/, points, next);
   expect(await trySignUp(next, 'ben')).toBe(503);
   await expect.poll(async () => (await next.status()).action).toContain('If `tercet rebuild` was interrupted');
-  await runOn('--abandon', runRestoreCommand, next.node);
+  expect((await runOn('--abandon', runRestoreCommand, next.node)).text).toContain('Sign-up stays closed');
+  expect(await trySignUp(next, 'ben')).toBe(503);
+  expect((await runOn('--abandon', runRestoreCommand, next.node, '--database', '_users')).text).toContain('Warning');
   expect(await trySignUp(next, 'ben')).toBe(201);
 });
 
@@ -267,10 +270,45 @@ test('a restore closes sign-up only while the cluster lacks accounts of the back
   expect(await statusesDuringRestore()).toEqual([201]);
 });
 
-test('a restore warns of an account that somebody has created under an old name', async () => {
+test('a restore gives no data to somebody who has signed up under an old name, and goes on when that account is deleted', async () => {
   const { next, points } = await lostClusterOfBen();
-  await trySignUp(next, 'ben');
-  expect((await runOn(points, runRestoreCommand, next.node)).text).toContain('other accounts with the names ben.');
+  await signUpAsBen(next, 'a stranger');
+  await expect(runOn(points, runRestoreCommand, next.node)).rejects.toThrow(/names ben\. .*--revive.*--join-accounts/);
+  expect([await statusOfDiary(next, 'a stranger'), await trySignUp(next, 'zoe')]).toEqual([404, 201]);
+  await next.call(`DELETE ${account}?rev=${(await next.call(`GET ${account}`))._rev}`);
+  expect(await runOn(points, runRestoreCommand, next.node, '--revive')).toMatchObject({ code: 0 });
+  expect([await statusOfDiary(next, 'the old word'), await statusOfDiary(next, 'a stranger')]).toEqual([200, 401]);
+});
+
+test.each([
+  ['with --join-accounts', true, ['--join-accounts']],
+  ['where only admins create them', false, []],
+])('a restore joins accounts %s, and their deletion ends both passwords', async (_, signUp, words) => {
+  const { bucket, points } = await lostClusterOfBen();
+  const next = await openEmpty(bucket, { signUp });
+  await signUpAsBen(next, 'the new word');
+  const warning = expect.stringMatching(/^Warning: .* other accounts .* names ben\./m);
+  expect(await runOn(points, runRestoreCommand, next.node, ...words)).toEqual({ code: 0, text: warning });
+  const passwords = ['the old word', 'the new word'];
+  const statuses = () => Promise.all(passwords.map((password) => statusOfDiary(next, password)));
+  await connect(next.node.url).deleteAccount('ben', passwords[(await statuses()).indexOf(200)]!);
+  expect(await statuses()).toEqual([401, 401]);
+});
+
+test('a restore takes an account with an earlier or a later password for the same one', async () => {
+  const { call, node, points } = await lostCluster();
+  await signUpAsBen({ call }, 'the first word');
+  await runOn(points, runBackupCommand, node);
+  const next = await openEmpty(await files.directory());
+  await runOn(points, runRestoreCommand, next.node);
+  await connect(node.url).changePassword('ben', 'the first word', 'the second word');
+  await runOn(points, runBackupCommand, node);
+  await connect(node.url).changePassword('ben', 'the second word', 'the third word');
+  for (const target of [node, next.node])
+    expect(await runOn(points, runRestoreCommand, target)).toEqual({
+      code: 0,
+      text: expect.not.stringContaining('other accounts'),
+    });
 });
 
 test('a rebuild takes an account back that a replication brings while it runs, and names it', async () => {

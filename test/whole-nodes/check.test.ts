@@ -10,6 +10,7 @@ import {
   documentIdOfKey,
 } from '../../src/storage/store/keys.ts';
 import type { StoreEntry } from '../../src/storage/store/store.ts';
+import { runBackupCommand } from '../../src/tools/cli/backup.ts';
 import { runCheckCommand } from '../../src/tools/cli/check.ts';
 import { runStatusCommand } from '../../src/tools/cli/status.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
@@ -239,7 +240,10 @@ describe.each(setups)('$strategy, regions $regions', ({ regions, strategy }) => 
       // The bootstrap chooses its source, so it may have taken the right bytes.
       if (!(await shop.shownAt(emptied)).rows[0].includes('euros 900'))
         await shop.changeBytes(emptied, 'euros 100', 'euros 900');
-      expect(await shop.repair()).toMatchObject({ code: 1, printed: expect.stringContaining('is not known') });
+      expect(await shop.repair()).toMatchObject({
+        code: 1,
+        printed: expect.stringContaining('is not known. n3 has no vote'),
+      });
       expect(await shop.shownAt(right)).toEqual(healthy);
       await shop.put('lamp', { _rev: '1-abc', price: 'euros 100' });
       expect((await shop.check()).code).toBe(0);
@@ -253,6 +257,22 @@ describe.each(setups)('$strategy, regions $regions', ({ regions, strategy }) => 
       expect((await shop.check()).code).toBe(0);
       await shop.changeBytes(world.cluster.members[0]!, 'euros 100', 'euros 900');
       expect(await shop.repair()).toMatchObject({ code: 0, printed: expect.stringContaining('Right: n2, n3.') });
+    }));
+
+  it('a backup names an odd replica that it reads', () =>
+    expectToHoldOn(regions, async (world) => {
+      const shop = await Shop.create(world, `strategy=${strategy}`);
+      await shop.put('lamp', { price: 'euros 100' });
+      const [odd, right] = world.cluster.members as [Host, Host];
+      await shop.changeBytes(odd, 'euros 100', 'euros 900');
+      await shop.check();
+      const backUpAt = (host: Host, file: string) =>
+        Operator.of(world).run(runBackupCommand, host, join(world.directory, file));
+      expect(await backUpAt(odd, 'odd')).toMatchObject({ code: 3 });
+      expect(await backUpAt(right, 'right')).toMatchObject({ code: 0 });
+      await shop.repair();
+      await Operator.of(world).untilCalm();
+      expect(await backUpAt(odd, 'repaired')).toMatchObject({ code: 0 });
     }));
 
   it('a silent node is a gap, and prevents a repair', () =>

@@ -151,6 +151,7 @@ describe('the verdict about copies at rest', () => {
     ['two replicas cannot outvote each other', ['a x=1', 'b x=2'], []],
     ['a copy of a replica has no vote', ['a x=1', 'b x=2', 'c+ x=2'], []],
     ['nor on a leaf that it lacks', ['a@log x', 'b@log ?', 'c+@log ?'], []],
+    ['a leaf that the other old replica has never had is right', ['a@log x', 'b@log', 'c+@log x'], ['a', 'c+']],
     ['two old replicas outvote it', ['a x=1', 'b x=1', 'c+ x=2'], ['a', 'b']],
     ['the only copy of a write is right', ['a x', 'b', 'c'], ['a']],
     ['it may also be a purged one that has returned', ['a x', 'b ?', 'c ?'], []],
@@ -159,6 +160,14 @@ describe('the verdict about copies at rest', () => {
     ['nor does a majority replace an attachment', ['a x=1!', 'b x=2!', 'c x=2!'], []],
   ])('%s', (_, replicas, right) => {
     expect(judge(replicas.map(replica))?.right).toEqual(right);
+  });
+
+  it('names both sides of an undecided leaf, and the replica without a vote', () => {
+    const { abstaining, odd } = judge(['a@log x', 'b@log ?', 'c+@log x'].map(replica))!;
+    expect([odd.map(({ fault, node }) => `${node} ${fault}`), abstaining]).toEqual([
+      ['a extra', 'c+ extra', 'b lacking'],
+      ['c+'],
+    ]);
   });
 });
 

@@ -26,6 +26,9 @@ export interface InspectedLeaf extends LeafDigest {
   readonly stamp?: HlcStamp | undefined;
 }
 
+/** Stands for the leaves of a copy whose record cannot be read. */
+export const unknownRevision = 'unknown';
+
 /** One replica's copy of a document, at one moment. */
 export interface InspectedCopy {
   readonly leaves: readonly InspectedLeaf[];
@@ -62,6 +65,8 @@ export interface OddCopies {
   readonly odd: readonly OddLeaf[];
   /** The nodes whose copy is right. Empty when the evidence does not tell. */
   readonly right: readonly string[];
+  /** If the evidence does not tell: the nodes that have no vote, because they have copied another replica. */
+  readonly abstaining?: readonly string[] | undefined;
 }
 
 /** A replica that has gained or lost the leaf between two readings is in neither list. */
@@ -95,15 +100,21 @@ export function judgeDocumentCopies(
   const behind = new Set(
     proven.flatMap(({ odd }) => odd.flatMap(({ fault, node }) => (fault === 'changed' ? [] : node))),
   );
-  const unended = disputed.filter((each) => enderOf(each) === undefined);
+  const unended = disputed.filter((each) => each.revision !== unknownRevision && enderOf(each) === undefined);
   const findings = [
     ...proven,
-    ...unended.filter(({ lacking }) => lacking.some(({ node }) => !behind.has(node))).map(judgeUnended),
+    ...unended.filter(({ lacking }) => lacking.some(({ node }) => !behind.has(node))).flatMap(judgeUnended),
   ];
   const odd = findings.flatMap((finding) => finding.odd);
   if (odd.length === 0) return undefined;
   const others = replicas.map(({ node }) => node).filter((node) => odd.every((leaf) => leaf.node !== node));
-  return { odd, right: findings.every(({ isCertain }) => isCertain) ? others : [] };
+  if (findings.every(({ isCertain }) => isCertain)) return { odd, right: others };
+  return { odd, right: [], abstaining: copiesAmong(replicas).map(({ node }) => node) };
+}
+
+function copiesAmong(replicas: readonly ReplicaReadings[]): readonly ReplicaReadings[] {
+  const oldestMs = Math.min(...replicas.map(({ madeAtMs = 0 }) => madeAtMs));
+  return replicas.filter(({ madeAtMs = 0 }) => madeAtMs > oldestMs + creationSpreadMsMax);
 }
 
 function disputeOf(revision: string, replicas: readonly ReplicaReadings[]): LeafDispute {
@@ -158,18 +169,18 @@ function judgeEnded(dispute: LeafDispute): readonly Finding[] {
   return [finding(dispute, 'changed', [...holders, ...dispute.lacking], false)];
 }
 
-function judgeUnended(dispute: LeafDispute): Finding {
+function judgeUnended(dispute: LeafDispute): readonly Finding[] {
   const { holders, lacking, revision } = dispute;
   const votes = votesOfGroups(dispute, (replica) => {
     if (lacking.includes(replica)) return false;
     return replica.readings[1].leaves.some((leaf) => leaf.revision === revision) || undefined;
   });
   const cannotHaveEnded = lacking.every(({ readings }) => !readings[1].mayHaveForgotten);
-  if (majorityOf(votes) === true || (votes.includes(true) && cannotHaveEnded))
-    return finding(dispute, 'lacking', lacking);
-  const isOutvoted =
-    votes.every((vote) => vote === false) && [...holders.values()].every((leaf) => leaf.contents === undefined);
-  return finding(dispute, 'extra', holders.keys(), isOutvoted);
+  const isOutvoted = votes.every((vote) => vote === false);
+  if (majorityOf(votes) === true || (!isOutvoted && cannotHaveEnded)) return [finding(dispute, 'lacking', lacking)];
+  if (isOutvoted && [...holders.values()].every((leaf) => leaf.contents === undefined))
+    return [finding(dispute, 'extra', holders.keys())];
+  return [finding(dispute, 'extra', holders.keys(), false), finding(dispute, 'lacking', lacking, false)];
 }
 
 function finding(
@@ -182,9 +193,8 @@ function finding(
 }
 
 function votesOfGroups<Vote>({ replicas }: LeafDispute, voteOf: (replica: ReplicaReadings) => Vote | undefined) {
-  const oldestMs = Math.min(...replicas.map(({ madeAtMs = 0 }) => madeAtMs));
-  const ownVoteOf = (replica: ReplicaReadings) =>
-    (replica.madeAtMs ?? 0) > oldestMs + creationSpreadMsMax ? undefined : voteOf(replica);
+  const copies = copiesAmong(replicas);
+  const ownVoteOf = (replica: ReplicaReadings) => (copies.includes(replica) ? undefined : voteOf(replica));
   const groups = new Set(replicas.map(({ group }) => group));
   return Array.from(groups, (group) => majorityOf(replicas.filter((each) => each.group === group).map(ownVoteOf)));
 }

@@ -52,6 +52,8 @@ export interface NodeHealth {
   readonly refusals: readonly { readonly peer: string; readonly reason: string }[];
   /** Two while the secret is rotated: the old one, then the new one. Nodes before 0.5.0 send none. */
   readonly secret_fingerprints?: readonly string[];
+  /** Whether anybody may create an account. Nodes before 0.6.0 do not say. */
+  readonly sign_up?: boolean;
   readonly hints: number;
   readonly failing_replications: number;
   /** The documents that this node's replications have not been able to copy. Nodes before 0.5.0 send no number. */

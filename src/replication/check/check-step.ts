@@ -103,7 +103,7 @@ export class CheckStepRunner {
       });
       const found = judgeDocumentCopies(replicas, { hasCaughtUp });
       // A replica that was left out might have changed the vote.
-      return found === undefined ? [] : { id, odd: found.odd, right: this.#gaps.length > 0 ? [] : found.right };
+      return found === undefined ? [] : { id, ...found, right: this.#gaps.length > 0 ? [] : found.right };
     });
   }
 

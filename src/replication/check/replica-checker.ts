@@ -134,5 +134,6 @@ export class ReplicaChecker implements ReplicaCheckService {
 function explainFailure(node: string, error: unknown): unknown {
   if (error instanceof TercetError) return failure('service_unavailable', `${node}: ${error.reason}`);
   if (!(error instanceof PeerRequestError)) return error;
-  return failure('service_unavailable', `${node}: ${error.kind === 'refused' ? error.message : 'It does not answer.'}`);
+  // A refusal names its node.
+  return failure('service_unavailable', error.kind === 'refused' ? error.message : `${node}: It does not answer.`);
 }

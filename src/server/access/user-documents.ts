@@ -14,7 +14,13 @@
 
 import type { JsonObject } from '../../core/document/json/json-values.ts';
 import { failure, TercetError } from '../../core/errors/errors.ts';
-import type { ConfigSections, DocumentAccessHooks, Principal } from '../../replication/services/node-services.ts';
+import type {
+  ConfigSections,
+  DocumentAccessHooks,
+  NodeServices,
+  Principal,
+} from '../../replication/services/node-services.ts';
+import type { Database } from '../../storage/database/database.ts';
 import type { SecurityObject } from '../../storage/database/model.ts';
 import { isPublicDatabase } from './database-security.ts';
 import {
@@ -30,6 +36,10 @@ export const userDocumentIdPrefix = 'org.couchdb.user:';
 /** CouchDB's way to let everybody create users has two steps: a setting, and a `_security` of `_users` without members. */
 export function settingsAllowSignUp(sections: ConfigSections | undefined, security: SecurityObject): boolean {
   return sections?.get('couchdb')?.get('users_db_security_editable') === 'true' && isPublicDatabase(security);
+}
+
+export function isSignUpOpen({ access, settings }: NodeServices, users: Database): boolean {
+  return access.signUpByOption ?? settingsAllowSignUp(settings?.sections(), users.security());
 }
 
 export interface UserDocumentHooksContext {

@@ -23,6 +23,7 @@ import { isBackupPointOverdue, readBackupTargetsIfReadable } from '../../storage
 import type { DatabaseGroup } from '../../storage/database/census.ts';
 import { readCheckRecord } from '../../storage/database/check-record.ts';
 import { listUnfinishedRestores } from '../../storage/database/unfinished-restores.ts';
+import { isSignUpOpen } from '../access/user-documents.ts';
 
 const diskMsMax = 100;
 const recentRefusalMs = 900_000;
@@ -62,6 +63,7 @@ export function createNodeHealthReader({ clock, services, transport }: NodeHealt
       linked: node.peers.map(({ name }) => name).filter((name) => transport.linkState(name).kind === 'up'),
       refusals: node.peerRefusals?.() ?? [],
       secret_fingerprints: node.secretFingerprints ?? [],
+      sign_up: allowsSignUp(services),
       hints: hints.reduce((sum, counts) => sum + counts.hints, 0),
       failing_replications: countFailingReplications(replications),
       missing_documents: replications.countMissing?.() ?? 0,
@@ -131,6 +133,16 @@ function acknowledgingDisksAt({ cluster, databases, region }: NodeServices): rea
     rows.set(key, { ...kind, ...withDatabases(rows.get(key) ?? noDatabases, names) });
   }
   return [...rows.values()];
+}
+
+function allowsSignUp(services: NodeServices): boolean {
+  try {
+    return isSignUpOpen(services, services.databases.get('_users'));
+  } catch (error) {
+    // Nobody signs up at a node that lacks `_users` or cannot read it, and the status has to answer then.
+    if (error instanceof TercetError) return false;
+    throw error;
+  }
 }
 
 function bucketOf({ bucket }: NodeServices): Pick<NodeHealth, 'bucket'> {

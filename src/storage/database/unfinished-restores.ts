@@ -36,7 +36,7 @@ export function refuseNewAccountDuringRestore(databases: Databases): void {
   const entry = databases.get('_users').readLocal(`${unfinishedRestoreIdPrefix}_users`);
   if (entry === undefined || JSON.parse(Buffer.from(entry.body).toString()).closes_sign_up !== true) return;
   const reason =
-    'Accounts are being restored, so none can be created. "tercet status" shows an admin what is left to do.';
+    'Accounts are being restored, so none can be created. If that was interrupted, an admin has to finish the restore or the rebuild.';
   throw failure('service_unavailable', reason, { retryAfterSeconds: 10 });
 }
 

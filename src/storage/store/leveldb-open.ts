@@ -113,7 +113,7 @@ export function damagedDataDirectoryError(storePath: string, what: string, cause
   return new DataDirectoryError(
     'damaged',
     `The data in ${storePath} is damaged: ${what}. Nothing was changed. ` +
-      'Put the directory back from a backup, or move it away and let this node catch up from its peers.',
+      'Move it away. A node with peers then catches up from them, and a node without peers needs a backup.',
     { cause },
   );
 }

@@ -51,18 +51,19 @@ export function runCheckCommand(argv: readonly string[]): Promise<number> {
 interface DatabaseFindings {
   readonly replicas: readonly CheckedReplica[];
   readonly differences: DocumentDifference[];
+  /** The odd and right nodes of each difference. */
+  readonly verdicts: Set<string>;
 }
 
 class CheckCommand {
   readonly #command: CliCommandContext;
   readonly #client: ReplicaCheckClient;
-  /** Kept only for a repair, so that a plain check needs no more memory for more differences. */
+  /** A plain check keeps one difference of each verdict, so that it needs no more memory for more differences. */
   readonly #findings = new Map<string, DatabaseFindings>();
   /** The databases that each gap concerns. */
   readonly #gaps = new Map<string, Set<string>>();
   #documents = 0;
   #replicasMax = 0;
-  #knowsRightCopy = false;
 
   constructor(command: CliCommandContext) {
     this.#command = command;
@@ -79,11 +80,13 @@ class CheckCommand {
     const databases = [...new Set(named ?? all)];
     let result = await this.#compare(databases);
     const counts = { databases: databases.length, documents: this.#documents, replicasMax: this.#replicasMax };
-    if (this.#findings.size > 0) result = await this.#repairAndCompareAgain(result);
+    if (values.has('repair')) result = await this.#repairAndCompareAgain(result);
     await this.#client
       .record({ ...result, databases: named })
       .catch(this.#warn('The cluster has not recorded this check'));
-    const canRepair = this.#knowsRightCopy && !values.has('repair');
+    const canRepair =
+      !values.has('repair') &&
+      [...this.#findings.values()].some((each) => planRepairs(each.replicas, each.differences).length > 0);
     this.#print(formatCheckSummary({ ...counts, ...result, gaps: this.#gaps, canRepair }));
     return result.differing.length > 0 ? 1 : result.complete ? 0 : incompleteExitCode;
   }
@@ -107,11 +110,11 @@ class CheckCommand {
 
   #found(database: string, replicas: readonly CheckedReplica[], difference: DocumentDifference): void {
     this.#print(formatDocumentDifference(database, difference));
-    this.#knowsRightCopy ||= difference.right.length > 0;
-    if (!this.#command.values.has('repair')) return;
-    const findings = this.#findings.get(database) ?? { replicas, differences: [] };
+    const findings = this.#findings.get(database) ?? { replicas, differences: [], verdicts: new Set() };
     this.#findings.set(database, findings);
-    findings.differences.push(difference);
+    const verdict = JSON.stringify([[...new Set(difference.odd.map(({ node }) => node))].sort(), difference.right]);
+    if (this.#command.values.has('repair') || !findings.verdicts.has(verdict)) findings.differences.push(difference);
+    findings.verdicts.add(verdict);
   }
 
   async #repairAndCompareAgain(first: CheckRunResult): Promise<CheckRunResult> {

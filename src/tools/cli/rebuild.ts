@@ -89,6 +89,8 @@ async function rebuild(command: CliCommandContext): Promise<number> {
     ...parseRestoreOptions(values, progress),
     withReplications: true,
     skipsDamaged: true,
+    // The rebuild has a stricter check, which no flag lifts.
+    joinsAccounts: true,
     beforeWriting: async () => {
       await writeRebuildMarker(node, { ...prepared.marker, phase: 'restoring' });
       await refuseLateAccounts(node, prepared.accounts);
@@ -104,6 +106,7 @@ async function rebuild(command: CliCommandContext): Promise<number> {
   if (restored === 'interrupted') return reportUnfinished(command);
   differences.push(...formatOtherRights(options.rightsReport), ...(await takeAccountsBack(node, prepared.accounts)));
   for (const sentence of differences) progress.print(sentence);
+  progress.print('The restore has ended. A full point of the new cluster follows.');
   const code = await runBackupOnPoints({ ...command, values: new Map([...values, ['full', []]]) });
   if (code === 1) return reportUnfinished(command);
   await writeRebuildMarker(node, { ...prepared.marker, phase: 'ended' });

@@ -13,7 +13,7 @@ import { type RereadableBackupFile, withRereadableBackupFile } from '../backup/f
 import { bucketCopyAdvice } from '../backup/points/bucket-references.ts';
 import type { FoundPoint } from '../backup/points/find-point.ts';
 import { withPointAsBackupFile } from '../backup/points/point-file.ts';
-import { abandonUnfinishedRestores } from '../backup/restore/abandon.ts';
+import { type AbandonOutcome, abandonUnfinishedRestores } from '../backup/restore/abandon.ts';
 import { createClusterContentFinder } from '../backup/restore/cluster-bucket.ts';
 import type { RestoreOptions } from '../backup/restore/options.ts';
 import { choosePointToRestore } from '../backup/restore/point-choice.ts';
@@ -176,20 +176,26 @@ async function restoreFile(
   }
 }
 
+const abandonTexts: Readonly<Record<AbandonOutcome, (name: string) => string>> = {
+  not_unfinished: (name) => `No restore into ${name} is unfinished.`,
+  reopened: (name) => `The restore into ${name} is given up. It keeps the documents that it has.`,
+  missing: (name) =>
+    `The restore into ${name} is given up. It does not exist, and a later restore gives it the rights of the backup.`,
+  sign_up_closed: () =>
+    'Sign-up stays closed, because accounts of the backup are missing, and whoever took their names would get their data. Restore them with --database _users, or give them up with --abandon --database _users.',
+  sign_up_opened: () =>
+    'The restore into _users is given up, and sign-up is open. Warning: whoever takes the name of an account that is missing gets its data and rights.',
+};
+
 async function abandon({ node, progress, values }: CliCommandContext): Promise<number> {
   const stray = [...values.keys()].find(
     (flag) => !['abandon', 'database'].includes(flag) && !(flag in nodeConnectionFlags),
   );
   if (stray !== undefined)
     throw new OptionsError(`--abandon takes no --${stray}: --database names the database that the restore wrote to.`);
-  const names = await abandonUnfinishedRestores(node, values.get('database'), (name, outcome) => {
-    if (outcome === 'not_unfinished') return progress.print(`No restore into ${name} is unfinished.`);
-    const state =
-      outcome === 'missing'
-        ? 'It does not exist, and a later restore gives it the rights of the backup.'
-        : 'It keeps the documents that it has.';
-    progress.print(`The restore into ${name} is given up. ${state}`);
-  });
+  const names = await abandonUnfinishedRestores(node, values.get('database'), (name, outcome) =>
+    progress.print(abandonTexts[outcome](name)),
+  );
   if (names.length === 0) progress.print('No restore is unfinished.');
   return 0;
 }

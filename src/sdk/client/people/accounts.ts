@@ -11,7 +11,12 @@ export interface UserAccountHttpTransport {
   /** The credentials with which the caller signs its requests. They get a new password. */
   readonly credentials?: { readonly name: string; password: string } | undefined;
   /** Reads a document of `_users`, or writes `body` there. `authorization` replaces the caller's credentials and cookie. */
-  request(path: string, authorization: string | undefined, body?: object): Promise<{ _rev: string }>;
+  request(path: string, authorization: string | undefined, body?: object): Promise<UserDocument>;
+}
+
+interface UserDocument {
+  readonly _rev: string;
+  readonly _conflicts?: readonly string[];
 }
 
 export async function createAccount(
@@ -39,30 +44,38 @@ export async function changePassword(
   { password, newPassword }: { readonly password: string; readonly newPassword: string },
 ): Promise<void> {
   // A document without a password would keep the old one.
-  const change = (user: object) => ({ ...user, password: newPassword ?? '' });
+  const change = ({ _conflicts, ...user }: UserDocument) => [{ ...user, password: newPassword ?? '' }];
   await updateUserDocument(transport, { name, password }, change, () => isPasswordValid(transport, name, newPassword));
   if (transport.credentials?.name === name) transport.credentials.password = newPassword;
 }
 
 export function deleteAccount(transport: UserAccountHttpTransport, name: string, password: string): Promise<void> {
   const isDone = async () => !(await isPasswordValid(transport, name, password));
-  return updateUserDocument(transport, { name, password }, ({ _rev }) => ({ _rev, _deleted: true }), isDone);
+  // A losing side would become the account, with a password that somebody else may know.
+  const change = ({ _conflicts = [], _rev }: UserDocument) =>
+    [..._conflicts, _rev].map((side) => ({ _rev: side, _deleted: true }));
+  return updateUserDocument(transport, { name, password }, change, isDone);
 }
 
 async function updateUserDocument(
   transport: UserAccountHttpTransport,
   { name, password }: { readonly name: string; readonly password: string },
-  change: (user: { _rev: string }) => object,
+  change: (user: UserDocument) => readonly object[],
   isDone: () => Promise<boolean>,
 ): Promise<void> {
   const request = (body?: object) =>
-    transport.request(userDocumentPath(name), basicAuthorization(name, password), body);
-  const body = change(await request());
+    transport.request(
+      userDocumentPath(name) + (body ? '' : '?conflicts=true'),
+      basicAuthorization(name, password),
+      body,
+    );
+  const bodies = change(await request());
   try {
     // Only a node that demands `old_password` gets it, because CouchDB would store it.
-    await request(body).catch((error) =>
-      error?.status === 403 ? request({ ...body, old_password: password }) : Promise.reject(error),
-    );
+    for (const body of bodies)
+      await request(body).catch((error) =>
+        error?.status === 403 ? request({ ...body, old_password: password }) : Promise.reject(error),
+      );
   } catch (error) {
     if (!(error instanceof RequestError && error.writeOutcome === 'unknown' && (await isDone()))) throw error;
   }

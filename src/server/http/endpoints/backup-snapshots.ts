@@ -1,6 +1,7 @@
 /** Chooses the replicas that a node can give to a backup, and takes their state, for `GET /_backup` and for the changes since a point. */
 
 import { failure, TercetError } from '../../../core/errors/errors.ts';
+import { readCheckRecord } from '../../../storage/database/check-record.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { ReplicatedPurge } from '../../../storage/database/model.ts';
 import type { DatabaseSnapshotReader } from '../../../storage/database/reading/snapshot.ts';
@@ -68,9 +69,29 @@ export function takeBackupSnapshot(
 ): BackupSnapshot {
   const isUnfinished = unfinishedRestores.has(database.name) || isDbLockedByRestore(database.security());
   const lacks = isUnfinished ? [`the rest of ${database.name}, whose restore has not ended`] : [];
+  if (oddReplicasOf(exchange).has(database.name))
+    lacks.push(
+      `the right copies of some documents of ${database.name}, in which "tercet check" has found ${exchange.services.node.name} to differ`,
+    );
   if (database.hasLostData) lacks.push(`the earlier documents of ${database.name}: all its copies were lost`);
   const snapshot = database.readSnapshot(store, recordLoss(lacks, `data of ${database.name}`));
   return { database, settings: settingsOf(exchange, database), snapshot, purgePages: database.allPurges(store), lacks };
+}
+
+/** A backup asks for each database, and the record of checks may name many. */
+const oddReplicasByRequest = new WeakMap<HttpExchange, ReadonlySet<string>>();
+
+function oddReplicasOf(exchange: HttpExchange): ReadonlySet<string> {
+  const { databases, node } = exchange.services;
+  const odd =
+    oddReplicasByRequest.get(exchange) ??
+    new Set(
+      readCheckRecord(databases).differing.flatMap(({ database, nodes }) =>
+        nodes.includes(node.name) ? database : [],
+      ),
+    );
+  oddReplicasByRequest.set(exchange, odd);
+  return odd;
 }
 
 /** Returns a handler that records damage and a failing bucket, and throws any other error again. */

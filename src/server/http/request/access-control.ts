@@ -21,7 +21,7 @@ import {
   requireServerAdmin,
 } from '../../access/database-security.ts';
 import { onBehalfOfHeader } from '../../access/on-behalf-of.ts';
-import { metricsReaderRole, settingsAllowSignUp, userDocumentIdPrefix } from '../../access/user-documents.ts';
+import { isSignUpOpen, metricsReaderRole, userDocumentIdPrefix } from '../../access/user-documents.ts';
 import { documentAccessHooksOf, isReadOnlyUser } from '../../operations/document-access.ts';
 import type { ClientExchange, HttpExchange, ReadWriteIntent } from '../exchange/exchange.ts';
 import { cookiesIfOriginTrusted, isClientUsingTls, proxyPathPrefixOf, requireLoopbackHost } from './browser-guard.ts';
@@ -168,8 +168,6 @@ export function isAllowedSignUp({ method, principal, segments, services }: HttpE
     id === undefined
       ? method === 'POST' && own === undefined
       : method === 'PUT' && id.startsWith(userDocumentIdPrefix) && id !== own;
-  const security = database.security();
-  const isOpen = services.access.signUpByOption ?? settingsAllowSignUp(services.settings?.sections(), security);
   // During a restore a stranger could take the name of a user who is not back yet.
-  return isCreation && isOpen && !isDbLockedByRestore(security);
+  return isCreation && isSignUpOpen(services, database) && !isDbLockedByRestore(database.security());
 }

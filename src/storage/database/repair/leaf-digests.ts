@@ -4,7 +4,7 @@
  */
 
 import { createHash } from 'node:crypto';
-import type { InspectedCopy, InspectedLeaf } from '../../../core/check/odd-copies.ts';
+import { type InspectedCopy, type InspectedLeaf, unknownRevision } from '../../../core/check/odd-copies.ts';
 import { type DocumentDigest, digestOfLeafContent, type LeafDigest } from '../../../core/check/replica-digests.ts';
 import { deriveRevisionId, type RevisionId } from '../../../core/document/graph/revision.ts';
 import { findRevisionGraphNode, type RevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
@@ -43,7 +43,7 @@ export interface DocumentDigestPage {
 export type NamedLeaf = Pick<InspectedLeaf, 'revision' | 'stamp'>;
 
 /** A document whose head is lost has no known revision. */
-const lostHead: InspectedLeaf = { revision: 'unknown', digest: null, isProven: false };
+const lostHead: InspectedLeaf = { revision: unknownRevision, digest: null, isProven: false };
 /** A head costs about as much time as digesting so many bytes. */
 const headCostBytes = 4_096;
 

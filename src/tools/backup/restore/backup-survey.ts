@@ -1,5 +1,6 @@
 /** Reads a whole backup once, and gathers the facts by which preconditions.ts allows or refuses a restore. It asks no node. */
 
+import { userDocumentIdPrefix } from '../../../server/access/user-documents.ts';
 import { perUserDatabaseTemplateName } from '../../../server/sharing/shared-database-names.ts';
 import { templatesDatabaseName } from '../../../storage/database/databases.ts';
 import { formatCount } from '../../reporting/counts.ts';
@@ -20,6 +21,7 @@ import type { CheckedBackup } from './target-survey.ts';
 interface Findings {
   readonly names: string[];
   readonly erased: ErasedUserDatabaseFinder;
+  readonly accounts: Map<string, readonly [string, string]>;
   /** The databases that have the setting `fields`, or hold a template with it. */
   readonly withFieldRules: Set<string>;
   /** Whether the template of the users' databases has a validation function. */
@@ -37,6 +39,7 @@ interface Findings {
 export type BackupSurvey = Readonly<Findings> & Pick<CheckedBackup, 'damage' | 'gaps' | 'header'>;
 
 interface Leaf extends BackupAccountLeaf {
+  readonly _revisions: { readonly start: number; readonly ids: readonly string[] };
   readonly validate_doc_update?: unknown;
   readonly replication?: BackupReplicationSettings;
 }
@@ -46,6 +49,7 @@ export async function surveyBackup(file: RereadableBackupFile, options: RestoreO
   const found: Findings = {
     names: [],
     erased: new ErasedUserDatabaseFinder(),
+    accounts: new Map(),
     withFieldRules: new Set(),
     hasUserFunction: false,
     unseen: new Set(ids),
@@ -70,7 +74,7 @@ export async function surveyBackup(file: RereadableBackupFile, options: RestoreO
       found.lostAttachments.push({ database: current, description });
     }
     attachments = [];
-    if (current === '_users') found.erased.addAccount(JSON.parse(content.leaf.text) as Leaf);
+    if (current === '_users') addAccount(found, JSON.parse(content.leaf.text) as Leaf);
     if (current === templatesDatabaseName) addTemplate(found, JSON.parse(content.leaf.text) as Leaf);
     if (current === database && (found.unseen.size > 0 || as !== undefined))
       addChosenLeaf(found, JSON.parse(content.leaf.text) as Leaf, options);
@@ -91,6 +95,18 @@ function addDatabase(
   if (replication?.fields) found.withFieldRules.add(name);
   found.erased.addDatabase(settings);
   if (security !== undefined) rightsReport.recordBackupSecurity(name, security);
+}
+
+/** A backup has the winner before the other leaves. */
+function addAccount({ accounts, erased }: Findings, leaf: Leaf): void {
+  const {
+    _id,
+    _rev,
+    _revisions: { ids, start },
+  } = leaf;
+  erased.addAccount(leaf);
+  if (_id.startsWith(userDocumentIdPrefix) && !accounts.has(_id))
+    accounts.set(_id, [_rev, `${start - ids.length + 1}-${ids.at(-1)}`]);
 }
 
 function addTemplate(found: Findings, { _id, replication, validate_doc_update }: Leaf): void {

@@ -60,10 +60,6 @@ export class ErasedUserDatabaseFinder {
     }
   }
 
-  get accountIds(): readonly string[] {
-    return [...this.#accounts.keys()].filter((id) => id.startsWith(userDocumentIdPrefix));
-  }
-
   /** A backup has the winner before the other leaves. */
   addAccount({ _deleted, _id, _rev, salt }: BackupAccountLeaf): void {
     if (!this.#accounts.has(_id)) this.#accounts.set(_id, { _deleted, _id, _rev, salt });
@@ -104,16 +100,6 @@ export class ErasedUserDatabaseFinder {
     }
     return found;
   }
-}
-
-/** A deleted account is not lacked, because its name stays taken. */
-export async function lacksSomeAccount(node: RunningNodeClient, ids: readonly string[]): Promise<boolean> {
-  for (let at = 0; at < ids.length; at += accountsPerRequest) {
-    const some = ids.slice(at, at + accountsPerRequest);
-    const winners = await ignoreNotFound(fetchWinnersOfDocuments(node, '/_users', some));
-    if (winners?.size !== some.length) return true;
-  }
-  return false;
 }
 
 /** Whether somebody has written the account after a deletion. One that a restore has revived has the password of the backup. */

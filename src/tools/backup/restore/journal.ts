@@ -77,6 +77,10 @@ export class RestoreJournal {
     return [...this.#earlier.keys()];
   }
 
+  get isSignUpClosed(): boolean {
+    return this.#closesSignUp === true;
+  }
+
   /** The rights that an interrupted replacement has saved. */
   savedRights(database: string): SecurityObject | undefined {
     return this.#earlier.get(database)?.security;

@@ -22,6 +22,8 @@ export interface RestoreOptions {
   readonly withReplications: boolean;
   /** Whether an overwrite may use the backup of another cluster. */
   readonly acceptsOtherCluster: boolean;
+  /** Whether people who have signed up under the names of the backup's accounts may get their data. */
+  readonly joinsAccounts: boolean;
   /** Whether a database that has documents is an error, because the operator has asked for its state at a time. */
   readonly refusesMerge: boolean;
   /** Whether the restore goes on without the documents that are damaged in the backup. */

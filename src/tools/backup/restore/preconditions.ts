@@ -34,7 +34,7 @@ export async function checkRestorePreconditions(
     damage,
     lostAttachments,
     allNames: survey.names,
-    accountIds: survey.erased.accountIds,
+    accounts: survey.accounts,
   };
   if (database === undefined) return { ...checked, names: await chooseDatabases(survey, node, options) };
   await requireRestorable(database, survey, node, options);

@@ -14,11 +14,11 @@ import { removeAbandonedAttachmentSpools } from '../format/attachment-spool.ts';
 import type { RereadableBackupFile } from '../format/backup-file.ts';
 import type { BackupDamage } from '../format/damage-finder.ts';
 import type { BackupMissingDataTracker } from '../format/gap-tracker.ts';
+import { guardAccounts } from './account-guard.ts';
 import { RestoreDamageGuard } from './damage-guard.ts';
 import { forEachDatabaseInBackup } from './database-lines.ts';
 import { DatabaseOverwriter } from './database-overwriter.ts';
 import { DatabaseRestorer } from './database-restorer.ts';
-import { lacksSomeAccount } from './erased-users.ts';
 import { RestoreJournal } from './journal.ts';
 import type { RestoreOptions } from './options.ts';
 import type { DatabaseRestoreResult } from './outcome-tally.ts';
@@ -77,9 +77,13 @@ export async function restoreBackup(
     await overwriteDatabases(overwritten, context);
   };
   const targets = [...new Set([...restored, ...overwritten])].map((name) => as ?? name);
-  const restoresAccounts = !isDryRun && ids === undefined && targets.includes('_users');
-  if (restoresAccounts && (await lacksSomeAccount(node, backup.accountIds))) await journal.closeSignUp();
+  const hasAllAccounts = ids === undefined && (as ?? options.database ?? '_users') === '_users';
+  const warning = await guardAccounts(node, hasAllAccounts ? backup.accounts : new Map(), {
+    joinsAccounts: options.joinsAccounts,
+    journal: !isDryRun && targets.includes('_users') ? journal : undefined,
+  });
   await options.beforeWriting?.();
+  if (warning !== undefined) progress.print(warning);
   report.begin(restored.length + overwritten.length);
   if (!isDryRun && ids === undefined) await journal.begin(targets, run, progress);
   await (isDryRun || ids === undefined ? restoreAll() : journal.recordPartialRestore(targets[0]!, run, restoreAll));

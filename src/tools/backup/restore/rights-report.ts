@@ -18,8 +18,6 @@ interface MissingDatabase {
 export class RestoreRightsReport {
   readonly databases: (RestoredRightsOutcome | MissingDatabase)[] = [];
   readonly changedAccounts = new Set<string>();
-  /** The cluster has a revision of these that the backup does not know, and lacked that of the backup. */
-  readonly conflictingAccounts = new Set<string>();
   readonly revivedAccounts: string[] = [];
   readonly #backedUp = new Map<string, SecurityObject>();
 
@@ -32,7 +30,6 @@ export class RestoreRightsReport {
   recordAccount(id: string, outcome: DocumentRestoreOutcome): void {
     if (!id.startsWith(userDocumentIdPrefix)) return;
     const name = id.slice(userDocumentIdPrefix.length);
-    if (outcome === 'conflict') this.conflictingAccounts.add(name);
     if (outcome === 'revived') this.revivedAccounts.push(name);
     else if (outcome === 'restored' || outcome === 'overwritten' || outcome === 'conflict')
       this.changedAccounts.add(name);

@@ -25,6 +25,7 @@ import { formatCount, formatNameList } from '../../reporting/counts.ts';
 import type { BackupDamage } from '../format/damage-finder.ts';
 import type { BackupMissingDataTracker } from '../format/gap-tracker.ts';
 import type { BackupHeader } from '../format/lines.ts';
+import type { BackupAccounts } from './account-guard.ts';
 import type { RestoreJournal } from './journal.ts';
 import type { RestoreOptions } from './options.ts';
 import { RestoreRequestSender } from './request-sender.ts';
@@ -49,7 +50,7 @@ export interface CheckedBackup {
   /** The databases to restore. */
   readonly names: readonly string[];
   readonly allNames: readonly string[];
-  readonly accountIds: readonly string[];
+  readonly accounts: BackupAccounts;
 }
 
 /** False for a missing database. */

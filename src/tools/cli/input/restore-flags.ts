@@ -37,6 +37,7 @@ export const restoreFlags = {
   'fast-forward': {
     help: "Give the backup's later edits and deletions also to documents that were perhaps written anew.",
   },
+  'join-accounts': { help: "Accept people who have signed up anew under the backup's names. They may get that data." },
   replications: { help: 'Also the documents of _replicator, whose replications this cluster then runs too.' },
   attachments: {
     value: 'LOCATION',
@@ -92,6 +93,7 @@ export function parseRestoreOptions(values: CliFlagValues, progress: CliProgress
     rightsReport: new RestoreRightsReport(),
     withReplications: values.has('replications'),
     acceptsOtherCluster: values.has('other-cluster'),
+    joinsAccounts: values.has('join-accounts'),
     refusesMerge: false,
     skipsDamaged: values.has('skip-damaged'),
     isDryRun: values.has('dry-run'),

@@ -1,12 +1,15 @@
 /** The sentences of `tercet check`. */
 
-import type { CopyFault } from '../../../core/check/odd-copies.ts';
+import { type CopyFault, unknownRevision } from '../../../core/check/odd-copies.ts';
 import type { DocumentDifference } from '../../../core/check/repair-plan.ts';
 import type { CheckRunResult } from '../../../replication/check/check-run.ts';
 import { formatCountWithNoun, formatNameList } from '../../reporting/counts.ts';
 
 const faultTexts: Readonly<Record<CopyFault, (revision: string) => string>> = {
-  unreadable: (revision) => `cannot read revision ${revision}, or has a damaged attachment of it`,
+  unreadable: (revision) =>
+    revision === unknownRevision
+      ? 'cannot read the document'
+      : `cannot read revision ${revision}, or has a damaged attachment of it`,
   outdated: (revision) => `still has the replaced revision ${revision}`,
   returned: (revision) => `has revision ${revision}, although the document was deleted`,
   changed: (revision) => `has other bytes under revision ${revision}`,
@@ -15,10 +18,14 @@ const faultTexts: Readonly<Record<CopyFault, (revision: string) => string>> = {
 };
 
 /** The id is quoted, because it may have line breaks or a terminal's control characters. */
-export function formatDocumentDifference(database: string, { id, odd, right }: DocumentDifference): string {
+export function formatDocumentDifference(
+  database: string,
+  { abstaining = [], id, odd, right }: DocumentDifference,
+): string {
   const faults = odd.map(({ fault, node, revision }) => `${node} ${faultTexts[fault](revision)}`);
   const sources = right.length > 0 ? `Right: ${right.join(', ')}.` : 'Which copy is right is not known.';
-  return `${database} ${JSON.stringify(id)}: ${faults.join('; ')}. ${sources}`;
+  const copies = abstaining.map((node) => ` ${node} has no vote, because it has copied another replica.`);
+  return `${database} ${JSON.stringify(id)}: ${faults.join('; ')}. ${sources}${copies.join('')}`;
 }
 
 interface CheckSummary extends CheckRunResult {
@@ -28,7 +35,7 @@ interface CheckSummary extends CheckRunResult {
   readonly replicasMax: number;
   /** The databases that each gap concerns. */
   readonly gaps: ReadonlyMap<string, ReadonlySet<string>>;
-  /** No repair has run, and the right copy of some document is known. */
+  /** No repair has run, and one could replace some odd copy. */
   readonly canRepair: boolean;
 }
 
@@ -50,6 +57,6 @@ function conclusionOf({ canRepair, complete, databases, differing, documents, re
   const found = `The replicas of ${formatNameList(differing.map(({ database }) => database).sort())} differ in ${formatCountWithNoun(count, 'document')}.`;
   if (canRepair) return `${found} "tercet check --repair" replaces the odd copies.`;
   return complete
-    ? `${found} Read each at all nodes, and save it again with the right content, or purge it.`
+    ? `${found} Where the right copy is not known, read the document at all nodes, and save it again with the right content. A repair of the others may have to wait for that. docs/operating/checking.md says more.`
     : `${found} A repair needs every replica.`;
 }

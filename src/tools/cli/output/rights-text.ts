@@ -5,22 +5,20 @@ import { listOpenDbInvitations } from '../../../server/sharing/rights.ts';
 import type { SecurityObject } from '../../../storage/database/model.ts';
 import type { RestoreRightsReport } from '../../backup/restore/rights-report.ts';
 import type { RestoredRightsOutcome } from '../../backup/restore/rights-restorer.ts';
-import { formatCount, formatNameList } from '../../reporting/counts.ts';
+import { formatCount } from '../../reporting/counts.ts';
 
 /** About one screen. A new cluster gets thousands of databases and accounts, and nobody would read their names. */
 const listedMax = 20;
 const listedDifferencesMax = 100;
 
 export function formatRestoreRightsReport(report: RestoreRightsReport): string[] {
-  const { changedAccounts, conflictingAccounts, databases, revivedAccounts } = report;
+  const { changedAccounts, databases, revivedAccounts } = report;
   const given = databases.filter(({ kind }) => kind === 'given').flatMap(sentencesOf);
   const differing = databases.filter(({ kind }) => kind !== 'given').flatMap(sentencesOf);
   const changed = [...changedAccounts];
   const more = changed.length > listedMax ? ` and ${formatCount(changed.length - listedMax)} more` : '';
   return [
     changed.length > 0 && `The backup has changed the accounts of ${changed.slice(0, listedMax).join(', ')}${more}.`,
-    conflictingAccounts.size > 0 &&
-      `Warning: the cluster had other accounts with the names ${formatNameList([...conflictingAccounts])}. Whoever made them may now have the data and rights of those names.`,
     revivedAccounts.length > 0 && `These people can sign in again: ${revivedAccounts.join(', ')}.`,
     ...(given.length > listedMax ? [`${formatCount(given.length)} databases have the rights of the backup.`] : given),
     given.length > 0 && 'That includes people who were removed after the backup.',
