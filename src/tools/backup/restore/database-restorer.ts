@@ -367,7 +367,7 @@ async function prepareDatabase(node: RunningNodeClient, options: DatabaseRestore
   const inUse = isNew || replaces ? undefined : await fetchSecurityIfDatabaseUsed(node, name);
   const otherRules = isNew ? undefined : await restoreFieldRules(node, path, replication, inUse !== undefined);
   if (otherRules !== undefined) notes.push(otherRules);
-  if (!isNew && onOtherSettings !== undefined) {
+  if ((!isNew || lacks !== undefined) && onOtherSettings !== undefined) {
     const difference = await describeReplicationSettingsDiff(node, path, replication);
     if (difference !== undefined) onOtherSettings(name, difference);
   }

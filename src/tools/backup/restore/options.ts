@@ -37,7 +37,7 @@ export interface RestoreOptions {
   readonly rightsReport: RestoreRightsReport;
   /** Runs when the backup has passed all checks, before the first write. */
   readonly beforeWriting?: () => Promise<void>;
-  /** Hears of each database that exists with other replication settings than the backup has, and keeps them. */
+  /** Hears of each database that keeps other replication settings than the backup has, or whose settings the cluster refuses. */
   readonly onOtherSettings?: (database: string, difference: string) => void;
   readonly progress: CliProgressReporter;
 }
