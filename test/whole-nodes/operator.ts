@@ -181,7 +181,7 @@ export class Operator {
 }
 
 /** The program prints such an error, as when a command needs a node that does not answer. */
-function exitOfRefusal(error: unknown) {
+export function exitOfRefusal(error: unknown) {
   if (!(error instanceof OptionsError)) throw error;
   return { code: 2, printed: '', said: error.message };
 }

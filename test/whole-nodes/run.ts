@@ -94,6 +94,8 @@ async function play(world: World, plan: Plan, met: Set<string>, prelude: RunOpti
     database.card.judge(leaves);
   }
   for (const check of world.endings.check) await check();
+  await closeClients(world);
+  for (const destroy of world.endings.destroy) await destroy();
 }
 
 /** A prelude stops nodes and cuts links by hand, so the machines report those faults. A node that it leaves stopped is no member. */
@@ -109,7 +111,11 @@ async function playPrelude(world: World, prelude: NonNullable<RunOptions['prelud
   for (const end of ends) end();
 }
 
+async function closeClients(world: World): Promise<void> {
+  await Promise.all(world.endings.close.splice(0).map((end) => end()));
+}
+
 async function close(world: World): Promise<void> {
-  await Promise.all(world.endings.close.map((end) => end()));
+  await closeClients(world);
   await world.cluster.close();
 }

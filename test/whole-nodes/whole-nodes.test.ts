@@ -45,6 +45,13 @@ it('keeps the words that a live editor types into a rich text, through a switch'
   expect(lines.join('\n')).toMatch(/has typed .*\/rich-page/);
 });
 
+it('says that a cluster differs from its point, if it is rebuilt on too few nodes', async () => {
+  const plan = parsePlan('33 rebuild:2+0 shrink:1+20000');
+  const { broken, story } = await runPlan(plan);
+  expect(broken && failureText(plan, broken)).toBeUndefined();
+  expect(story.join('\n')).toMatch(/n 3 in place of 2.*tercet rebuild [^\n]* exits with 3/s);
+});
+
 it.each([
   ['single-leader', 1262],
   ['multi-leader', 1843],

@@ -35,9 +35,9 @@ export interface Answer {
 
 /**
  * The end of a run has these phases. In `send` the cluster is well, and clients hand over what they still have. In `check` the
- * replicas agree. `close` also follows a failure.
+ * replicas agree. `close` ends the clients, and also follows a failure. In `destroy` a step has the cluster for itself.
  */
-export type Phase = 'send' | 'check' | 'close';
+export type Phase = 'send' | 'check' | 'close' | 'destroy';
 
 const answerMsMax = 30_000;
 /** Longer than anything that the manual lets a cluster take by itself: a switch is rolled back after five minutes. */
@@ -70,7 +70,7 @@ export class World {
   readonly offline = new Set<Person>();
   /** Of each device and live feed. */
   readonly traffic: Traffic[] = [];
-  readonly endings: Readonly<Record<Phase, (() => unknown)[]>> = { send: [], check: [], close: [] };
+  readonly endings: Readonly<Record<Phase, (() => unknown)[]>> = { send: [], check: [], close: [], destroy: [] };
   readonly #auditLog: AuditLog;
   readonly #kept = new Map<string, unknown>();
   #break: (error: BrokenPromise) => void = () => {};

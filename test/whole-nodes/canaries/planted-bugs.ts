@@ -24,8 +24,10 @@ import { WriteBatch } from '../../../src/storage/database/writing/write-batch.ts
 import { ReplacedValues } from '../../../src/storage/store/replaced-values.ts';
 import { readBucketReferences } from '../../../src/tools/backup/points/bucket-references.ts';
 import { PointArchive } from '../../../src/tools/backup/points/point-archive.ts';
+import { RestoreJournal } from '../../../src/tools/backup/restore/journal.ts';
 import { OlderStates } from '../../../src/tools/backup/restore/older-states.ts';
 import { RestoreRequestSender } from '../../../src/tools/backup/restore/request-sender.ts';
+import { DatabaseRightsRestorer } from '../../../src/tools/backup/restore/rights-restorer.ts';
 import { LevelDbDisk } from '../machines/disks.ts';
 import { type Law, laws } from '../model/broken-promise.ts';
 import { changingEdits, isCalledBy, type PlantedBug, replacing } from './plant.ts';
@@ -58,6 +60,7 @@ const plans = {
   backup: '28 backup:1+0 overwrite:1+0 write:1+30000 write:2+0',
   slowBackup: '28 read-slowly:1+0',
   points: '28 keep-points:1+0',
+  rebuild: '28 rebuild:5+0',
   bucket: '28 sweep-bucket:1+0 share-bucket:1+0',
   sockets: '65026 keep-writing:1+0',
   switch: '28 switch:1+0 switch:2+2500',
@@ -246,6 +249,11 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
       ),
     },
     {
+      name: 'rebuild-leaves-sign-up-open',
+      plan: plans.rebuild,
+      plant: replacing(RestoreJournal, 'closeSignUp', async () => {}),
+    },
+    {
       name: 'socket-calls-run-as-admin',
       plan: plans.sockets,
       plant: replacing(SocketCall, 'mustHaveLogin', ({ self }) => {
@@ -313,6 +321,11 @@ const bugsByLaw: Readonly<Record<Law, readonly [PlantedBug, ...PlantedBug[]]>> =
       plant: replacing(RestoreRequestSender, 'write', ({ real }, documents, kind) =>
         real(kind === 'revisions' ? documents.slice(1) : documents, kind),
       ),
+    },
+    {
+      name: 'rebuild-gives-no-rights',
+      plan: plans.rebuild,
+      plant: replacing(DatabaseRightsRestorer, 'applyRights', async () => {}),
     },
   ],
   'a point equals a full backup': [

@@ -13,6 +13,7 @@ const refusalsByCause: Readonly<Record<DisturbanceKind, readonly RegExp[]>> = {
     /^outcome +(not_elected|leader_alive)/m,
     /answers 412: After this change too few voters would be in touch/,
     /answers 412: \w+ does not answer/,
+    /All nodes need the bucket .* does not answer/,
     /on all nodes, and there is no answer from/,
   ],
   // A database is being replaced, or a new node does not have it yet.

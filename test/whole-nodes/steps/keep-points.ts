@@ -26,11 +26,7 @@ import type { World } from '../world.ts';
 export const step: Step = {
   weight: 3,
   async run(world, random) {
-    const target = world.keep('points', () => {
-      const made = new PointsTarget(world, random.fork('checks'));
-      world.endings.check.push(() => made.check());
-      return made;
-    });
+    const target = PointsTarget.of(world, random);
     const kill = new AbortController();
     const everyMs = random.between(500, 4_000);
     const running = target
@@ -55,13 +51,22 @@ export class PointsTarget {
   readonly #random: SeededRandom;
   readonly #store: ObjectStore;
   /** By the number of a point: it has all writes that were acknowledged before this time. */
-  readonly #beganAtMs = new Map<number, number>();
+  readonly beganAtMs = new Map<number, number>();
   readonly #progress = { print: (text: string) => this.#world.say(`points: ${text}`), show() {}, clear() {} };
 
   constructor(world: World, random: SeededRandom) {
     this.#world = world;
     this.#random = random;
     this.#store = createDirectoryObjectStore(pointsDirectoryOf(world));
+  }
+
+  /** The target that the steps of a run share, and that its end checks. */
+  static of(world: World, random: SeededRandom): PointsTarget {
+    return world.keep('points', () => {
+      const made = new PointsTarget(world, random.fork('checks'));
+      world.endings.check.push(() => made.check());
+      return made;
+    });
   }
 
   async start(random: SeededRandom, signal?: AbortSignal): Promise<ContinuousBackup> {
@@ -80,7 +85,7 @@ export class PointsTarget {
     const put: ObjectStore['put'] = async (name, ...rest) => {
       const outcome = await this.#store.put(name, ...rest);
       const number = /(\d+)\.manifest$/.exec(name)?.[1];
-      if (number !== undefined && outcome === 'created') this.#beganAtMs.set(Number(number), beganAtMs);
+      if (number !== undefined && outcome === 'created') this.beganAtMs.set(Number(number), beganAtMs);
       return outcome;
     };
     const refuse = async (name: string) =>
@@ -106,18 +111,15 @@ export class PointsTarget {
     });
     const full = await takeBackupAtRest(world, random);
     if (full === undefined) throw new BrokenPromise(law, 'A cluster that is well gives no whole backup.');
-    const [inPoint, inFile] = [
-      await this.#describe(await this.#saveAsFile(undefined)),
-      await this.#describe(full.file),
-    ];
+    const [inPoint, inFile] = [await this.#describe(await this.saveAsFile(undefined)), await this.#describe(full.file)];
     if (inPoint !== inFile) throw new BrokenPromise(law, `The last point has ${inPoint}, a full backup ${inFile}`);
 
     const { at, number } = random.pick(await this.verify());
     const database = random.pick(world.databases);
     const copy = `point-${number}`;
-    const file = await this.#saveAsFile(at);
+    const file = await this.saveAsFile(at);
     await Operator.of(world).insist(runRestoreCommand, random, file, '--database', database.name, '--as', copy);
-    database.documents.judge(await agreedLeaves(world, database, copy), this.#beganAtMs.get(number));
+    database.documents.judge(await agreedLeaves(world, database, copy), this.beganAtMs.get(number));
   }
 
   /** @returns the complete points */
@@ -132,7 +134,7 @@ export class PointsTarget {
     return { progress: this.#progress, openBucket: () => this.#world.bucket.store };
   }
 
-  async #saveAsFile(atMs: number | undefined): Promise<string> {
+  async saveAsFile(atMs: number | undefined): Promise<string> {
     const path = join(this.#world.directory, 'point.backup');
     let text = '';
     await withPointAsBackupFile(await findPoint(this.#store, atMs), this.#reading, async (file) => {

@@ -47,9 +47,9 @@ export const step: Step = {
       await world.insist('admin', `PUT /${name}/_replication`, { fields });
       await Operator.of(world).untilCalm();
     }
+    // The proxy holds no real socket. It stays when clients close, because a rebuilt cluster goes on with the replication.
     const proxy = await startProxy({ ...world.surroundings, random }, world.cluster);
     proxy.rules = random.pick(proxyRules);
-    world.endings.close.push(() => proxy.close());
     const mirror = { database, name, proxy };
     const way = random.pick(['directly', 'by a pull', 'by a push', 'by a push'] as const);
     const replication = {
