@@ -46,6 +46,7 @@ const checkpointPeerRequest = declarePeerRequest('checkpoint', {
   response: messageShape,
   // Longer than any healthy node of a region needs, and short enough for a client that waits.
   timeoutMs: 500,
+  isRepeatable: true,
 });
 
 export interface CrossNodeClientSyncOptions {
