@@ -114,6 +114,7 @@ async function rebuild(command: CliCommandContext): Promise<number> {
     restored === 'whole' ? '' : ', without the data that is named above',
     differences.length === 0 ? '' : ', but differs from the point as named above',
   ].join('');
+  if (code !== 0) progress.print('The new point is incomplete. The next one mends that when all nodes answer.');
   progress.print(
     `The cluster is rebuilt${limits}. It expects points in ${store.location}, so start "tercet backup" again.`,
   );

@@ -51,14 +51,16 @@ export async function handleCreateDatabase(exchange: HttpExchange): Promise<void
     if (isOwn && sharing.mayBeShared(name)) return createFromTemplate(exchange, name);
     if (fields && !cluster.isInCatalog(name)) await cluster.requireFieldRuleSupport();
     if (!cluster.isInCatalog(name)) await cluster.requireResolverSupport({ choice: wanted, fields, resolver });
-    // A client that repeats this request after a failure finds the database, and would count votes without the rules.
-    await cluster.createDatabase(name, wanted, fields ? databaseSettingsFromResolver(resolver!, fields) : undefined);
+    // A client that repeats this request after a failure finds the database, and would go on without the rules.
+    const isWhole = resolver !== undefined && (fields || cluster.doAllMembersRunAtLeast('0.5.0'));
+    await cluster.createDatabase(name, wanted, isWhole ? databaseSettingsFromResolver(resolver, fields) : undefined);
   } else if (usesPullReplication(wanted)) await databases.create(name);
   else
     throw failure(
       'not_implemented',
       `The ${wanted.strategy} strategy is not offered here; databases are multi-leader.`,
     );
+  // An older node may ignore the settings of a creation.
   if (resolver !== undefined)
     await databases.get(name).setResolver(resolver, fields).catch(rethrowAsHalfDone('created'));
   // A node that joined while `_users` was deleted has kept no settings, so the log brings them again.
