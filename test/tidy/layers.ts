@@ -160,7 +160,7 @@ const layersByWing: Readonly<Record<Wing, Readonly<Record<string, readonly strin
     'indexes/thread': ['functions', 'indexes'],
     'per-user': ['access'],
     sharing: ['access'],
-    overview: [],
+    overview: ['access'],
     traces: [],
     'bucket/core': [],
     bucket: ['bucket/core'],

@@ -51,14 +51,14 @@ export function runCheckCommand(argv: readonly string[]): Promise<number> {
 interface DatabaseFindings {
   readonly replicas: readonly CheckedReplica[];
   readonly differences: DocumentDifference[];
-  /** The odd and right nodes of each difference. */
-  readonly verdicts: Set<string>;
+  /** The ways in which these differences split the nodes into odd and right ones. */
+  readonly nodeSplits: Set<string>;
 }
 
 class CheckCommand {
   readonly #command: CliCommandContext;
   readonly #client: ReplicaCheckClient;
-  /** A plain check keeps one difference of each verdict, so that it needs no more memory for more differences. */
+  /** A plain check keeps one difference for each split of the nodes, so that it needs no more memory for more differences. */
   readonly #findings = new Map<string, DatabaseFindings>();
   /** The databases that each gap concerns. */
   readonly #gaps = new Map<string, Set<string>>();
@@ -110,11 +110,11 @@ class CheckCommand {
 
   #found(database: string, replicas: readonly CheckedReplica[], difference: DocumentDifference): void {
     this.#print(formatDocumentDifference(database, difference));
-    const findings = this.#findings.get(database) ?? { replicas, differences: [], verdicts: new Set() };
+    const findings = this.#findings.get(database) ?? { replicas, differences: [], nodeSplits: new Set() };
     this.#findings.set(database, findings);
-    const verdict = JSON.stringify([[...new Set(difference.odd.map(({ node }) => node))].sort(), difference.right]);
-    if (this.#command.values.has('repair') || !findings.verdicts.has(verdict)) findings.differences.push(difference);
-    findings.verdicts.add(verdict);
+    const split = JSON.stringify([[...new Set(difference.odd.map(({ node }) => node))].sort(), difference.right]);
+    if (this.#command.values.has('repair') || !findings.nodeSplits.has(split)) findings.differences.push(difference);
+    findings.nodeSplits.add(split);
   }
 
   async #repairAndCompareAgain(first: CheckRunResult): Promise<CheckRunResult> {

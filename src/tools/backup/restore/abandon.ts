@@ -11,7 +11,10 @@ const databasesAtOnce = 32;
 
 export type AbandonOutcome = 'reopened' | 'missing' | 'not_unfinished' | 'sign_up_closed' | 'sign_up_opened';
 
-/** @param databases undefined: all that are unfinished, unless that would open sign-up @returns the databases that it has looked at @throws NodeAdminRequestError */
+/**
+ * @param databases undefined: all that are unfinished, unless that would open sign-up
+ * @returns the databases that it has looked at @throws NodeAdminRequestError
+ */
 export async function abandonUnfinishedRestores(
   node: RunningNodeClient,
   databases: readonly string[] | undefined,

@@ -99,11 +99,7 @@ function addDatabase(
 
 /** A backup has the winner before the other leaves. */
 function addAccount({ accounts, erased }: Findings, leaf: Leaf): void {
-  const {
-    _id,
-    _rev,
-    _revisions: { ids, start },
-  } = leaf;
+  const [{ _id, _rev }, { ids, start }] = [leaf, leaf._revisions];
   erased.addAccount(leaf);
   if (_id.startsWith(userDocumentIdPrefix) && !accounts.has(_id))
     accounts.set(_id, [_rev, `${start - ids.length + 1}-${ids.at(-1)}`]);

@@ -48,7 +48,7 @@ export const restoreFlags = {
   },
   'dry-run': { help: 'Say what would change, and write nothing.' },
   abandon: {
-    help: 'Without SOURCE: give up unfinished restores, or that into --database. The documents restored so far stay, and users may use them.',
+    help: 'Without SOURCE: give up unfinished restores, or that into --database. The documents restored so far stay, and users may use them.\nWhile accounts are missing, only --database _users opens sign-up.',
   },
   ...s3Flags,
   ...nodeConnectionFlags,
