@@ -263,14 +263,14 @@ it(
 );
 
 it(
-  'neither refuses nor hides a new database when the leader hands over before it has set the rule for conflicts',
+  'neither refuses nor hides a new database when the leader hands over before it has repeated the rule for older nodes',
   withClient(async ({ follower, leader, newLines, send }, world) => {
     for (const host of world.cluster.members) host.extraSyncMs = 100;
     const [created] = await Promise.all([
       send('admin', 'PUT /orders?strategy=multi-leader&resolver=merge', undefined, {}, leader),
       world.time.wait(3).then(() => send('admin', 'POST /_cluster/transfer', { node: follower.name }, {}, leader)),
     ]);
-    expect((await world.insist('admin', 'GET /orders/_replication')).json.resolver).toBe('keep');
+    expect((await world.insist('admin', 'GET /orders/_replication')).json.resolver).toBe('merge');
     expect(created.json).toEqual({ error: 'write_outcome_unknown', reason: expect.stringContaining('_replication') });
     expect(newLines()).toContainEqual(expect.objectContaining({ audit: 'database.create', outcome: 'unknown' }));
   }),
