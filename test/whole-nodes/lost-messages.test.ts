@@ -115,3 +115,18 @@ it('forwards to the owners of a leaderless database, although their heartbeats c
     const [answer] = await Promise.all([world.ask('admin', other, 'GET /carts'), world.time.wait(20).then(heal)]);
     expect(answer.status, textOf(answer)).toBe(200);
   }));
+
+it('does not tell a client that its request was slow, when that was lost between the nodes', () =>
+  expectToHoldOn([undefined, undefined, undefined], async (world) => {
+    const { members } = world.cluster;
+    // The next forwarded request needs a new connection, on which its head is due at once.
+    await world.time.wait(90_000);
+    const { leader } = (await world.insist('admin', 'GET /_cluster')).json;
+    const follower = members.find(({ name }) => name !== leader)!;
+    const hosts = members.map(({ url }) => new URL(url).hostname);
+    const isForwarded = (bytes: Buffer, from: string) => hosts.includes(from) && bytes.includes('PUT /carts');
+    const heal = world.network.damage((bytes, from) => (isForwarded(bytes, from) ? [] : [bytes]));
+    const answer = await world.ask('admin', follower, 'PUT /carts');
+    heal();
+    expect(textOf(answer)).toMatch(/^503 .*did not get the request in time; the write did not happen/);
+  }));

@@ -66,8 +66,10 @@ const routes: Readonly<Record<string, Describe>> = {
   'DELETE /_shared': () => ({ actions: ['security.leave', 'database.delete'] }),
   'PUT /_users/org.couchdb.user:*': describeAccount,
   'DELETE /_users/org.couchdb.user:*': ofFirstName('user.delete'),
-  // The settings of the cluster are a local document of `_users`.
-  'POST /_users/_restore': () => ({ actions: ['user.create', 'user.change', 'user.delete', 'config.set'] }),
+  // The settings and admins of the cluster are a local document of `_users`.
+  'POST /_users/_restore': () => ({
+    actions: ['user.create', 'user.change', 'user.delete', 'admin.set', 'config.set'],
+  }),
   'POST /_users/*': () => ({ actions: ['user.create', 'user.change', 'user.delete', 'user.purge', 'database.purge'] }),
   'PUT /_templates/_design/*': ({ names }) => ({ actions: ['template.set'], target: `_design/${names[0]}` }),
   'POST /_templates/*': () => ({ actions: ['template.set', 'template.delete'] }),

@@ -276,6 +276,12 @@ function relay(
         reject(strategySwitchedError());
         return;
       }
+      // Unless the client is still sending its body, the way between the nodes was slow, and not the client.
+      if (reply.statusCode === 408 && isRepeatable) {
+        reply.resume();
+        reject(failure('service_unavailable', `${to.name} did not get the request in time; the write did not happen.`));
+        return;
+      }
       resolve(passOn(reply));
     });
     outgoing.on('error', (cause) => {
