@@ -134,13 +134,19 @@ describe.each<[string, Refuse]>([
     expect(await notes.get('a')).toEqual({ _id: 'a' });
   });
 
-  it('`tercet node replace` waits for a learner that lags', async ({ onTestFinished }) => {
-    const answers = [
-      Response.json({ nodes: [{ name: 'n4', kind: 'learner' }] }),
-      refuse(412, 'learner_lags', 'n4 lacks 7 entries: try again when it has caught up.'),
-      Response.json({}),
-      Response.json({}),
-    ];
+  const listing = (kind: string) => Response.json({ nodes: [{ name: 'n4', kind }] });
+  const isVoter = () => Response.json({ error: 'conflict', reason: 'n4 is a voter already.' }, { status: 409 });
+  it.for([
+    [
+      'waits for a learner that lags',
+      () => [refuse(412, 'learner_lags', 'n4 lacks 7 entries: try again when it has caught up.'), Response.json({})],
+    ],
+    [
+      'goes on after a promotion whose outcome it has missed',
+      () => [isVoter(), listing('learner'), isVoter(), listing('voter')],
+    ],
+  ] as const)('`tercet node replace` %s', async ([, promotion], { onTestFinished }) => {
+    const answers = [listing('learner'), ...promotion(), Response.json({})];
     const { close, url } = await serve(async () => answers.shift()!);
     onTestFinished(() => void close());
     const progress = createCliProgressReporter({ write: () => true }, Date.now);

@@ -128,17 +128,27 @@ export async function replaceClusterNode(
   const kind = await confirmedKindOf(node, by);
   if (kind === undefined) await requestAddClusterNode(node, { name: by, url, kind: 'learner' });
   progress.print(`${by} belongs to the cluster`);
-  const promoted =
-    kind === 'voter'
-      ? undefined
-      : await retryChange(
-          () => requestLearnerPromotion(node, by, { replaces: name }),
-          progress,
-          createRetryPredicate(),
-        );
+  const promoted = kind === 'voter' ? undefined : await promoteSuccessor(node, { by, name }, progress);
   progress.print(`${by} is a voter`);
   if (promoted?.warning !== undefined) progress.print(promoted.warning);
   return requestNodeRemoval(node, { name, waits: true, isForced: false }, progress);
+}
+
+/** The leader answers 409 if an attempt with an unknown outcome has succeeded. A follower may list a learner for another moment. */
+function promoteSuccessor(
+  node: RunningNodeClient,
+  { by, name }: Readonly<Record<'name' | 'by', string>>,
+  progress: CliProgressReporter,
+) {
+  const promote = () =>
+    requestLearnerPromotion(node, by, { replaces: name }).catch(async (error: unknown) => {
+      const isConflict = error instanceof NodeAdminRequestError && error.answer?.status === 409;
+      if (!isConflict || (await confirmedKindOf(node, by)) !== 'voter') throw error;
+    });
+  const isTransient = createRetryPredicate();
+  return retryChange(promote, progress, (response) =>
+    isTransient(response.status === 409 ? { ...response, status: 503 } : response),
+  );
 }
 
 /** The next leader may take an unconfirmed promotion back. A replacement that relied on it would leave one voter too few. */
