@@ -202,6 +202,25 @@ describe('a target', () => {
     await pair.untilCopied(3);
   });
 
+  test('that is created again just before it takes a later checkpoint gets the earlier documents again', async () => {
+    const pair = await openPair();
+    pair.acceptAll();
+    await pair.start();
+    await pair.untilCopied(3);
+    await pair.untilMissing(undefined);
+    let isLost = false;
+    pair.proxy.judge = async ({ body, path }) => {
+      if (!path.includes('/_local/') || body === '' || isLost) return undefined;
+      isLost = true;
+      await ok(there.url, 'DELETE', `/${pair.name}`);
+      await ok(there.url, 'PUT', `/${pair.name}`);
+      return undefined;
+    };
+    await ok(here.url, 'PUT', `/${pair.name}/later`, {});
+    await eventually(async () => isLost, 'the target was lost');
+    await pair.untilCopied(4);
+  });
+
   test('that goes back to its last checkpoint after a write gets the document again', async () => {
     const pair = await openPair();
     let isLost = false;

@@ -50,6 +50,8 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
   /** The last known checkpoints in the `_local` documents; undefined when there is none. */
   readonly #knownCheckpoints = new Map<string, KnownCheckpoint | undefined>();
   #isTercet = false;
+  /** The database's `instance_start_time` when it was opened, if that tells it from a later one of the same name. */
+  #instance: unknown;
 
   constructor(options: HttpReplicationEndpointOptions) {
     this.displayName = `${options.address.url}/`;
@@ -65,15 +67,15 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
       const created = await this.#client.json({ method: 'PUT', path: '', signal });
       if (created.status !== 412) this.#client.requireSuccess(created, 'creating the database');
     }
-    await this.#readInformation(signal);
+    this.#instance = (await this.#readInformation(signal)).instance;
   }
 
   async readMergeSettings(signal: AbortSignal): Promise<MergeSettings | undefined> {
-    return this.#isTercet ? this.#readInformation(signal) : undefined;
+    return this.#isTercet ? (await this.#readInformation(signal)).settings : undefined;
   }
 
   /** Learns which forms the other end understands and needs. */
-  async #readInformation(signal: AbortSignal): Promise<MergeSettings | undefined> {
+  async #readInformation(signal: AbortSignal) {
     const { url } = this.#options.address;
     const found = await this.#client.json({ method: 'GET', path: '', signal });
     if (found.status === 404 && !isProxyWithoutRoute(found))
@@ -88,13 +90,16 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
     this.#pusher.guardsTombstones = this.#isTercet;
     this.#pusher.takesOrigins = exchangesOrigins(settings?.resolver);
     this.#fetcher.givesOrigins = exchangesOrigins(settings?.resolver);
-    return settings;
+    // Only Tercet and CouchDB's clusters keep this time through restarts. CouchDB before 3.3 always gives "0".
+    const isLasting = this.#isTercet || found.body.cluster !== undefined;
+    return { settings, instance: isLasting ? found.body.instance_start_time : undefined };
   }
 
   async readCheckpoint(id: string, signal: AbortSignal): Promise<ReplicationCheckpoint | undefined> {
     const body = await this.#readLocal(id, signal);
     this.#knownCheckpoints.set(id, knownCheckpoint(body));
-    return parseReplicationCheckpoint(body);
+    const madeFor = isJsonObject(body) ? body.instance_start_time : undefined;
+    return madeFor === undefined || madeFor === this.#instance ? parseReplicationCheckpoint(body) : undefined;
   }
 
   async #readLocal(id: string, signal: AbortSignal): Promise<unknown> {
@@ -108,8 +113,16 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
   async writeCheckpoint(id: string, checkpoint: ReplicationCheckpoint, signal: AbortSignal): Promise<void> {
     // CouchDB's local documents have no conflicts. So it must be read again to see whether it is still the same.
     await this.verifyCheckpoint(id, signal);
+    await this.#putCheckpoint(id, checkpoint, signal);
+    // A database that was created again between these two requests has taken the checkpoint, and lacks the documents before it.
+    if (this.#instance !== undefined && (await this.#readInformation(signal)).instance !== this.#instance)
+      throw checkpointChangedError(this.displayName);
+  }
+
+  async #putCheckpoint(id: string, checkpoint: ReplicationCheckpoint, signal: AbortSignal): Promise<void> {
     const _rev = this.#knownCheckpoints.get(id)?.revision;
-    const body = { _id: `_local/${id}`, ...(_rev === undefined ? {} : { _rev }), ...checkpoint };
+    const instance = this.#instance !== undefined && { instance_start_time: this.#instance };
+    const body = { _id: `_local/${id}`, ...(_rev === undefined ? {} : { _rev }), ...checkpoint, ...instance };
     const response = await this.#client.json({
       method: 'PUT',
       path: `/_local/${encodeURIComponent(id)}`,
