@@ -2,6 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { TercetNode } from '../../src/node.ts';
+import { isReplicationCheckpoint } from '../../src/storage/database/backup/backed-up-locals.ts';
 import { type Answer, type Double, startJudge } from './remote-double.ts';
 import { call, eventually, ok, openWorld, type World } from './replication-world.ts';
 
@@ -211,14 +212,18 @@ describe('a target', () => {
     let isLost = false;
     pair.proxy.judge = async ({ body, path }) => {
       if (!path.includes('/_local/') || body === '' || isLost) return undefined;
-      isLost = true;
       await ok(there.url, 'DELETE', `/${pair.name}`);
       await ok(there.url, 'PUT', `/${pair.name}`);
+      isLost = true;
       return undefined;
     };
     await ok(here.url, 'PUT', `/${pair.name}/later`, {});
     await eventually(async () => isLost, 'the target was lost');
     await pair.untilCopied(4);
+    // A restored target would be taken for the old one if its backup had the anchor.
+    const { rows } = await ok(there.url, 'GET', `/${pair.name}/_local_docs?include_docs=true`);
+    const bodies = rows.map(({ doc }: { doc: object }) => Buffer.from(JSON.stringify(doc)));
+    expect(bodies.map(isReplicationCheckpoint)).toEqual([true, true]);
   });
 
   test('that goes back to its last checkpoint after a write gets the document again', async () => {
@@ -234,11 +239,11 @@ describe('a target', () => {
     expect((await ok(there.url, 'GET', `/${pair.name}`)).doc_count).toBe(3);
   });
 
-  test('that forgets every checkpoint does not keep a one-shot replication for ever', async () => {
+  test.each([false, true])('that forgets every checkpoint is filled (continuous: %s)', async (continuous) => {
     const pair = await openPair();
     pair.proxy.judge = ({ path, body }) =>
       path.includes('/_local/') && body !== '' ? { status: 201, body: { ok: true, rev: '0-1' } } : undefined;
-    await ok(here.url, 'POST', '/_replicate', pair.request);
+    await (continuous ? pair.start() : ok(here.url, 'POST', '/_replicate', pair.request));
     await pair.untilCopied(3);
   });
 });

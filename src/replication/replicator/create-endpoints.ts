@@ -2,7 +2,7 @@
 
 import { usesPullReplication } from '../../core/config/strategies.ts';
 import type { DigestFunction } from '../../core/document/graph/revision.ts';
-import type { Clock } from '../../core/runtime/ports.ts';
+import type { Clock, RandomSource } from '../../core/runtime/ports.ts';
 import type { TlsConnectOptionsSource } from '../../core/runtime/tls-certificates.ts';
 import type { Databases } from '../../storage/database/databases.ts';
 import type { ReplicationStrategyChoice } from '../../storage/database/model.ts';
@@ -27,6 +27,7 @@ import { RequestRetrier } from './request-retrier.ts';
 export interface ReplicationEndpointsContext {
   readonly databases: Databases;
   readonly clock: Clock;
+  readonly random: RandomSource;
   readonly digest: DigestFunction;
   readonly functions: DesignFunctionService;
   /** The name of this node among all clusters. It is part of every replication id. */
@@ -136,9 +137,10 @@ function createEndpoint(
   const selection = isTarget ? {} : request.selection;
   const create = isTarget && request.createTarget;
   const { connectionsMax, idleMs } = request;
-  const { databases, functions, led, tlsOptions } = context;
+  const { databases, functions, led, random, tlsOptions } = context;
+  const options = { identity, selection, create, idleMs, connectionsMax, random, tlsOptions };
   const overHttp = (address: RemoteDatabaseAddress, retrier = briefRetrier(context)) =>
-    new HttpReplicationEndpoint({ address, identity, selection, create, idleMs, connectionsMax, tlsOptions, retrier });
+    new HttpReplicationEndpoint({ ...options, address, retrier });
   // A replication uses only the given credentials, even when the URL is that of a peer.
   if (spec.kind === 'remote') return overHttp({ url: spec.url, headers: spec.headers }, context.retrier);
   const isMoved = (isTarget && isMove(request, context)) || undefined;

@@ -1,18 +1,17 @@
 /** A remote Tercet, CouchDB or PouchDB database as the source or target of a `ReplicationJob`, over HTTP. */
 
-import { limits } from '../../core/config/config.ts';
 import { parseRevision } from '../../core/document/graph/revision.ts';
-import { canonicalJson } from '../../core/document/json/canonical-json.ts';
 import { isJsonObject } from '../../core/document/json/json-values.ts';
+import type { RandomSource } from '../../core/runtime/ports.ts';
 import { exchangesOrigins } from '../../storage/database/writing/foreign-origin.ts';
-import { parseReplicationCheckpoint, type ReplicationCheckpoint } from './core/checkpoint.ts';
+import type { ReplicationCheckpoint } from './core/checkpoint.ts';
 import { isFirewallRefusal, isProxyWithoutRoute, type RemoteJsonResponse } from './error-responses.ts';
+import { HttpCheckpoints } from './http-checkpoints.ts';
 import { type RemoteDatabaseAddress, ReplicatorHttpClient, type ReplicatorHttpClientOptions } from './http-client.ts';
 import { HttpRevisionFetcher } from './http-revision-fetcher.ts';
 import { HttpRevisionPusher } from './http-revision-pusher.ts';
 import { parseMergeSettings } from './merge-settings.ts';
 import {
-  checkpointChangedError,
   type FetchedRevisionsChunk,
   type MergeSettings,
   malformedResponseError,
@@ -38,6 +37,7 @@ export interface HttpReplicationEndpointOptions extends ReplicatorHttpClientOpti
   readonly selection: ReplicationFilterOptions;
   /** Whether to create the database when it does not exist. */
   readonly create: boolean;
+  readonly random: RandomSource;
 }
 
 export class HttpReplicationEndpoint implements ReplicationEndpoint {
@@ -47,11 +47,8 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
   readonly #client: ReplicatorHttpClient;
   readonly #fetcher: HttpRevisionFetcher;
   readonly #pusher: HttpRevisionPusher;
-  /** The last known checkpoints in the `_local` documents; undefined when there is none. */
-  readonly #knownCheckpoints = new Map<string, KnownCheckpoint | undefined>();
+  readonly #checkpoints: HttpCheckpoints;
   #isTercet = false;
-  /** The database's `instance_start_time` when it was opened, if that tells it from a later one of the same name. */
-  #instance: unknown;
 
   constructor(options: HttpReplicationEndpointOptions) {
     this.displayName = `${options.address.url}/`;
@@ -60,6 +57,7 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
     this.#client = new ReplicatorHttpClient(options.address, options);
     this.#fetcher = new HttpRevisionFetcher(this.#client);
     this.#pusher = new HttpRevisionPusher(this.#client);
+    this.#checkpoints = new HttpCheckpoints(this.#client, this.displayName, options.random);
   }
 
   async open(signal: AbortSignal): Promise<void> {
@@ -67,15 +65,15 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
       const created = await this.#client.json({ method: 'PUT', path: '', signal });
       if (created.status !== 412) this.#client.requireSuccess(created, 'creating the database');
     }
-    this.#instance = (await this.#readInformation(signal)).instance;
+    await this.#readInformation(signal);
   }
 
   async readMergeSettings(signal: AbortSignal): Promise<MergeSettings | undefined> {
-    return this.#isTercet ? (await this.#readInformation(signal)).settings : undefined;
+    return this.#isTercet ? this.#readInformation(signal) : undefined;
   }
 
   /** Learns which forms the other end understands and needs. */
-  async #readInformation(signal: AbortSignal) {
+  async #readInformation(signal: AbortSignal): Promise<MergeSettings | undefined> {
     const { url } = this.#options.address;
     const found = await this.#client.json({ method: 'GET', path: '', signal });
     if (found.status === 404 && !isProxyWithoutRoute(found))
@@ -90,61 +88,19 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
     this.#pusher.guardsTombstones = this.#isTercet;
     this.#pusher.takesOrigins = exchangesOrigins(settings?.resolver);
     this.#fetcher.givesOrigins = exchangesOrigins(settings?.resolver);
-    // Only Tercet and CouchDB's clusters keep this time through restarts. CouchDB before 3.3 always gives "0".
-    const isLasting = this.#isTercet || found.body.cluster !== undefined;
-    return { settings, instance: isLasting ? found.body.instance_start_time : undefined };
+    return settings;
   }
 
-  async readCheckpoint(id: string, signal: AbortSignal): Promise<ReplicationCheckpoint | undefined> {
-    const body = await this.#readLocal(id, signal);
-    this.#knownCheckpoints.set(id, knownCheckpoint(body));
-    const madeFor = isJsonObject(body) ? body.instance_start_time : undefined;
-    return madeFor === undefined || madeFor === this.#instance ? parseReplicationCheckpoint(body) : undefined;
+  readCheckpoint(id: string, signal: AbortSignal): Promise<ReplicationCheckpoint | undefined> {
+    return this.#checkpoints.read(id, signal);
   }
 
-  async #readLocal(id: string, signal: AbortSignal): Promise<unknown> {
-    const path = `/_local/${encodeURIComponent(id)}`;
-    const response = await this.#client.json({ method: 'GET', path, signal });
-    if (response.status === 404) return undefined;
-    this.#client.requireSuccess(response, 'reading the checkpoint');
-    return response.body;
+  writeCheckpoint(id: string, checkpoint: ReplicationCheckpoint, signal: AbortSignal): Promise<void> {
+    return this.#checkpoints.write(id, checkpoint, signal);
   }
 
-  async writeCheckpoint(id: string, checkpoint: ReplicationCheckpoint, signal: AbortSignal): Promise<void> {
-    // CouchDB's local documents have no conflicts. So it must be read again to see whether it is still the same.
-    await this.verifyCheckpoint(id, signal);
-    await this.#putCheckpoint(id, checkpoint, signal);
-    // A database that was created again between these two requests has taken the checkpoint, and lacks the documents before it.
-    if (this.#instance !== undefined && (await this.#readInformation(signal)).instance !== this.#instance)
-      throw checkpointChangedError(this.displayName);
-  }
-
-  async #putCheckpoint(id: string, checkpoint: ReplicationCheckpoint, signal: AbortSignal): Promise<void> {
-    const _rev = this.#knownCheckpoints.get(id)?.revision;
-    const instance = this.#instance !== undefined && { instance_start_time: this.#instance };
-    const body = { _id: `_local/${id}`, ...(_rev === undefined ? {} : { _rev }), ...checkpoint, ...instance };
-    const response = await this.#client.json({
-      method: 'PUT',
-      path: `/_local/${encodeURIComponent(id)}`,
-      body: Buffer.from(JSON.stringify(body)),
-      signal,
-    });
-    if (response.status === 409) {
-      // The request may have been repeated after its answer was lost. It then conflicts with itself.
-      const found = knownCheckpoint(await this.#readLocal(id, signal));
-      if (found?.text !== knownCheckpoint(body)?.text) throw checkpointChangedError(this.displayName);
-      return void this.#knownCheckpoints.set(id, found);
-    }
-    this.#client.requireSuccess(response, 'writing the checkpoint');
-    const revision = isJsonObject(response.body) ? response.body.rev : undefined;
-    this.#knownCheckpoints.set(id, knownCheckpoint({ ...body, _rev: revision }));
-  }
-
-  async verifyCheckpoint(id: string, signal: AbortSignal): Promise<void> {
-    const known = this.#knownCheckpoints.get(id);
-    const found = knownCheckpoint(await this.#readLocal(id, signal));
-    const isCurrent = this.#knownCheckpoints.get(id) === known;
-    if (isCurrent && found?.text !== known?.text) throw checkpointChangedError(this.displayName);
+  verifyCheckpoint(id: string, signal: AbortSignal): Promise<void> {
+    return this.#checkpoints.verify(id, signal);
   }
 
   async newestSequence(signal: AbortSignal): Promise<string | undefined> {
@@ -232,19 +188,6 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
 /** Whether a request may have been refused because it names too many documents, or a certain one. */
 function isRefusedForNames(response: RemoteJsonResponse): boolean {
   return response.status === 400 || response.status === 413 || isFirewallRefusal(response);
-}
-
-interface KnownCheckpoint {
-  readonly revision: string | undefined;
-  /** The checkpoint's content as canonical JSON. */
-  readonly text: string;
-}
-
-function knownCheckpoint(body: unknown): KnownCheckpoint | undefined {
-  if (!isJsonObject(body)) return undefined;
-  const fields = Object.entries(body).filter(([name]) => !name.startsWith('_'));
-  const text = canonicalJson(Object.fromEntries(fields), limits.jsonDepthMax);
-  return { revision: typeof body._rev === 'string' ? body._rev : undefined, text };
 }
 
 function changesRequest(

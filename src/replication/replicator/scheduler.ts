@@ -7,7 +7,6 @@
  */
 
 import { limits } from '../../core/config/config.ts';
-import type { RandomSource } from '../../core/runtime/ports.ts';
 import { computeReplicationCheckpointIds } from './checkpoint-id.ts';
 import type { MissingDocuments } from './core/missing-documents.ts';
 import { createReplicationEndpoints, type ReplicationEndpointsContext } from './create-endpoints.ts';
@@ -55,7 +54,6 @@ type MutableJob = { -readonly [Field in keyof ScheduledReplicationJob]: Schedule
 };
 
 export interface ReplicationSchedulerOptions extends ReplicationEndpointsContext {
-  readonly random: RandomSource;
   readonly onDefect: (error: unknown) => void;
   /** Called for skipped revisions, for the log. When a job skips many, only for the first ones. */
   readonly onRefused: (job: ScheduledReplicationJob, refusal: RevisionSkippedByReplication) => void;
