@@ -105,7 +105,9 @@ test('a database whose rights the disk has damaged stays on the devices', async 
   expect(await keptAt(url)).toEqual(['milk lost']);
 });
 
-test('beside a node of 0.5.0, a deleted database stays on the devices, and a removal clears them', async ({ skip }) => {
+test('a database that is deleted beside a node of 0.5.0 stays on the devices, also after its upgrade, and a removal clears them', async ({
+  skip,
+}) => {
   const released = releasedMain('0.5.0');
   if (released === undefined) return skip('git has no history back to that release here');
   const ports = await freePorts(2);
@@ -129,4 +131,14 @@ test('beside a node of 0.5.0, a deleted database stays on the devices, and a rem
       expect(kept, `${leader.name} leads, ${asked.name} is asked`).toEqual([['milk lost'], []]);
     }
   }
+  const [byAdmin, byManager] = [await share(url), await share(url)];
+  await connect(url, { credentials: admin }).deleteDatabase(byAdmin.name);
+  await nodes[1]!.stop();
+  await harness.startNode({ ...common, name: 'n1', port: ports[1]!, dataDirectory: nodes[1]!.dataDirectory });
+  await waitUntil('the cluster knows of the upgrade', async () => {
+    const answer = await fetch(`${url}/_cluster/overview`, { headers });
+    return answer.ok && !(await answer.text()).includes('"0.5.0"');
+  });
+  await byManager.host.deleteDatabase(byManager.name);
+  expect([await byAdmin.keptAt(url), await byManager.keptAt(url)]).toEqual([['milk lost'], []]);
 }, 120_000);

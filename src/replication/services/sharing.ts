@@ -95,10 +95,10 @@ export interface DatabaseSharingServices {
   /** The shared databases that name the person or one of the person's roles. Reads no other database. */
   databasesOf(person: UserNameAndRoles): readonly SharedDatabaseListEntry[];
   /**
-   * Whether a database that the person's list lacks was deleted by a server admin while the person took part.
+   * Whether a database that the person's list lacks was deleted by a server admin while the person took part. Undefined: no record tells.
    * @param seenCommit the place in the cluster's log of the device's last list
    */
-  wasDeletedByAdmin(database: string, person: UserNameAndRoles, seenCommit: number): boolean;
+  wasDeletedByAdmin(database: string, person: UserNameAndRoles, seenCommit: number): boolean | undefined;
   /** The name of this run of a node without peers, which a device sends back with its next request for a list. */
   presentRun(): Promise<string | undefined>;
   /** Whether the data directory was put back to a time before that run. */

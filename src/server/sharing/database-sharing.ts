@@ -14,7 +14,7 @@ import type { DatabaseTemplateValidationFunction } from '../../storage/database/
 import type { Database } from '../../storage/database/database.ts';
 import { templatesDatabaseName } from '../../storage/database/databases.ts';
 import { grantedDatabaseRight } from '../access/database-security.ts';
-import { findAdminDeletion } from './admin-deletions.ts';
+import { findDatabaseDeletion } from './database-deletions.ts';
 import {
   accountDeletionRevisionOf,
   DeletedAccountCleanup,
@@ -130,9 +130,13 @@ export class DatabaseSharing implements DatabaseSharingServices {
     return [...this.#index.databasesOf(person), ...replaced].sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  wasDeletedByAdmin(database: string, person: UserNameAndRoles, seenCommit: number): boolean {
-    const commit = findAdminDeletion(this.#context.databases, database, person);
-    return commit !== undefined && (this.templateOf(database) === undefined || seenCommit <= commit);
+  wasDeletedByAdmin(database: string, person: UserNameAndRoles, seenCommit: number): boolean | undefined {
+    const { cluster, databases } = this.#context;
+    const deletion = findDatabaseDeletion(databases, database, person);
+    const isSinceList = deletion !== undefined && seenCommit <= deletion.commit;
+    if (deletion?.keepsCopy && (isSinceList || this.templateOf(database) === undefined)) return true;
+    // An older record may be about an earlier database of this name, unless its leader has led ever since.
+    return databases.has(database) || isSinceList || deletion?.term === cluster.status().term ? false : undefined;
   }
 
   async presentRun(): Promise<string | undefined> {

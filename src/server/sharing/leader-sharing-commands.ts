@@ -36,8 +36,8 @@ import {
 } from '../../storage/database/settings.ts';
 import { isDbLockedByRestore } from '../../storage/database/unfinished-restores.ts';
 import { effectiveDatabaseRight, listGrantedRights, requireServerAdmin } from '../access/database-security.ts';
-import { recordSharedDatabaseDeletion } from './admin-deletions.ts';
 import { type SecurityAuditAction, setSecurityAudited } from './audited-security.ts';
+import { type Keepers, recordDatabaseDeletion } from './database-deletions.ts';
 import { readDatabasesReplacedByRestore } from './restore-replacements.ts';
 import {
   addSharingInvitation,
@@ -123,25 +123,26 @@ export class LeaderSideSharingCommands implements DatabaseSharingCommands {
   }
 
   async delete(name: string, by: SharingPrincipal): Promise<void> {
-    const { cluster, databases, index } = this.#context;
+    const { databases, index } = this.#context;
     this.#enforceRateLimit(by);
     await this.#afterReadBarrier(name, async () => {
       if (by.isAdmin) {
         // A replacement keeps the database in its people's lists.
         const isReplaced = readDatabasesReplacedByRestore(databases).has(name);
-        if (isReplaced || !index.isSharedOrUnreadable(name)) return this.#delete(name);
-        return this.#delete(name, { security: index.securityOf(name), commit: cluster.status().commit });
+        if (isReplaced || !index.isSharedOrUnreadable(name)) return this.#delete(name, undefined);
+        return this.#delete(name, index.securityOf(name) ?? 'everybody');
       }
       const { security } = this.#find(name, by);
       if (index.templateOf(name) === undefined) requireServerAdmin(by);
       requireManageRight(security, by);
-      await this.#delete(name);
+      await this.#delete(name, 'nobody');
     });
   }
 
-  async #delete(name: string, byAdmin?: Parameters<typeof recordSharedDatabaseDeletion>[2]): Promise<void> {
-    await recordSharedDatabaseDeletion(this.#context.databases, name, byAdmin);
-    await this.#context.cluster.deleteDatabase(name);
+  async #delete(name: string, keepers: Keepers | undefined): Promise<void> {
+    const { cluster, databases } = this.#context;
+    await recordDatabaseDeletion(databases, name, keepers, cluster.status());
+    await cluster.deleteDatabase(name);
   }
 
   async invite(
@@ -219,7 +220,7 @@ export class LeaderSideSharingCommands implements DatabaseSharingCommands {
           if (!isDue() || index.templateOf(name) === undefined) return;
           const database = databases.get(name);
           const security = removeDeletedUserFromSharing(database.security(), person);
-          const drop = () => this.#delete(name);
+          const drop = () => this.#delete(name, 'nobody');
           if (security === undefined)
             await (audit?.run(drop, () => [{ action: 'database.delete', target: name }]) ?? drop());
           else if (security !== database.security())

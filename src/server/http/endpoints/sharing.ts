@@ -8,7 +8,6 @@ import { limits } from '../../../core/config/config.ts';
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import { failure } from '../../../core/errors/errors.ts';
 import { formatUnknownNameMessage } from '../../../core/errors/nearest-name.ts';
-import { isEarlierRelease, packageVersion } from '../../../core/runtime/version.ts';
 import {
   type DatabaseSharingServices,
   grantableRights,
@@ -162,16 +161,11 @@ function listPositionOf(exchange: HttpExchange, run: string | undefined): object
   const [mark, seenRun, missing] = [query.get('mark'), query.get('run'), query.get('missing')];
   const seen = mark ? parseSharedDatabasesCursor(mark) : undefined;
   const isRewound = (seen && wasClusterRolledBack(history, seen)) || (seenRun && sharing.isRunLost(seenRun));
-  const isByAdmin = missing && sharing.wasDeletedByAdmin(missing, principal, seen?.commit ?? 0);
-  // An earlier release records no deletion while it leads.
-  const mayLackRecord = history.members.some(({ name }) =>
-    isEarlierRelease(cluster.releaseOf(name) ?? packageVersion, '0.6.0'),
-  );
   return {
     mark: formatSharedDatabasesCursor(history),
     run,
     ...(isRewound && { rewound: true }),
-    ...(missing && (isByAdmin || !mayLackRecord) && { deleted_by_admin: isByAdmin }),
+    ...(missing && { deleted_by_admin: sharing.wasDeletedByAdmin(missing, principal, seen?.commit ?? 0) }),
   };
 }
 
