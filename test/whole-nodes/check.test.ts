@@ -13,6 +13,7 @@ import type { StoreEntry } from '../../src/storage/store/store.ts';
 import { runBackupCommand } from '../../src/tools/cli/backup.ts';
 import { runCheckCommand } from '../../src/tools/cli/check.ts';
 import { runStatusCommand } from '../../src/tools/cli/status.ts';
+import { runSwitchStrategyCommand } from '../../src/tools/cli/switch.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
 import type { Layout } from './layout.ts';
 import type { Host } from './machines/host.ts';
@@ -275,6 +276,24 @@ describe.each(setups)('$strategy, regions $regions', ({ regions, strategy }) => 
       expect(await backUpAt(odd, 'repaired')).toMatchObject({ code: 0 });
     }));
 
+  it('a switch finds an odd copy by itself, and goes on after the repair', () =>
+    expectToHoldOn(regions, async (world) => {
+      const shop = await Shop.create(world, `strategy=${strategy}`);
+      await shop.put('lamp', { price: 'euros 100' });
+      const first = world.cluster.members[0]!;
+      const to = strategy === 'single-leader' ? 'leaderless' : 'single-leader';
+      const run = (...words: readonly string[]) =>
+        Operator.of(world).run(runSwitchStrategyCommand, first, 'shop', to, ...words);
+      await shop.changeBytes(first, 'euros 100', 'euros 900');
+      const refusal = expect.stringContaining('The replicas differ, with odd copies on n1.');
+      expect(await run()).toMatchObject({ code: 1, said: refusal });
+      expect(await run('--dry-run')).toMatchObject({ printed: refusal });
+      expect((await shop.repair()).code).toBe(0);
+      await Operator.of(world).untilCalm();
+      expect((await run()).code).toBe(0);
+      expect((await world.ask('admin', first, 'GET /shop/lamp')).json.price).toBe('euros 100');
+    }));
+
   it('a silent node is a gap, and prevents a repair', () =>
     expectToHoldOn(regions, async (world) => {
       const shop = await Shop.create(world, `strategy=${strategy}`);
@@ -310,23 +329,26 @@ it('a revision that is a deletion at only one replica has no right copy', () =>
     expect((await shop.check()).code).toBe(0);
   }));
 
-it('nodes form their region only when an odd copy that a check has found is repaired', () =>
+it.each([true, false])('nodes form their region only when an odd copy is repaired (checked: %s)', (isChecked) =>
   expectToHoldOn(loneNodes, async (world) => {
     const shop = await Shop.create(world, 'strategy=multi-leader');
     await shop.put('lamp', { price: 'euros 100' });
     const { cluster } = world;
     await shop.changeBytes(cluster.members[0]!, 'euros 100', 'euros 900');
-    expect((await shop.check()).code).toBe(1);
+    if (isChecked) expect((await shop.check()).code).toBe(1);
     for (const host of cluster.members) {
       await host.stop();
       await cluster.start(Object.assign(host, { region: 'east' }));
       await world.time.wait(15_000);
     }
+    const status = async () => (await Operator.of(world).run(runStatusCommand, cluster.members[0]!)).printed;
+    expect(await status()).toMatch('The replicas of shop differ, with odd copies on n1.');
     expect(await shop.repair()).toMatchObject({ code: 0, printed: expect.stringContaining('Right: n2, n3.') });
     await world.time.wait(15_000);
-    expect((await Operator.of(world).run(runStatusCommand, cluster.members[0]!)).printed).toMatch(/^Region east/m);
+    expect(await status()).toMatch(/^Region east/m);
     expect((await world.insist('admin', 'GET /shop/lamp')).json.price).toBe('euros 100');
-  }));
+  }),
+);
 
 it('a replica that lacks many pages of documents is compared to the end', () =>
   expectToHoldOn(loneNodes, async (world) => {

@@ -31,6 +31,8 @@ const requestShape = json.union('op', {
     from: json.strings,
     documents: json.array(json.object({ id: json.string, changed: json.strings, ended: json.strings })),
   },
+  /** Asks the cluster's leader to record a difference. */
+  record: { ...address, documents: json.number, nodes: json.strings },
 });
 
 export const checkResponseShapes = {
@@ -64,6 +66,7 @@ export const checkResponseShapes = {
   catch_up: json.object({ hasCaughtUp: json.boolean }),
   leaf: json.objectOf<StoredLeaf>({ base64: json.string.optional(), attachments: json.strings.optional() }),
   repair: json.object({}),
+  record: json.object({}),
 };
 
 export type CheckRequest = DecodedValueOf<typeof requestShape>;

@@ -37,7 +37,7 @@ const headsPerFollowedPage = 2 * headsPerPage;
 /** @throws TercetError */
 export async function respondToCheckRequest(
   context: CheckResponderContext,
-  request: CheckRequest,
+  request: Exclude<CheckRequest, { op: 'record' }>,
 ): Promise<CheckResponseOf<CheckOperation>> {
   const database = await findReplica(context, request);
   switch (request.op) {

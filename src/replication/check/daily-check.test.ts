@@ -20,7 +20,7 @@ async function runDailyCheck(isInCharge: (stepsTaken: number) => boolean) {
     log: { info() {}, warn() {}, error: (fields) => seen.errors.push(fields) },
     onDefect: (error) => seen.errors.push(error),
     checker: {
-      async step() {
+      async stepIfPresent() {
         clock.jump(stepMs);
         const next = ++seen.steps < steps ? 'lamp' : undefined;
         return { replicas: [], documents: 1, differences: [difference], gaps: [], next };

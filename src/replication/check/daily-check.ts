@@ -15,7 +15,7 @@ import type { ReplicaChecker } from './replica-checker.ts';
 
 interface DailyCheckContext {
   readonly databases: Databases;
-  readonly checker: Pick<ReplicaChecker, 'record' | 'step'>;
+  readonly checker: Pick<ReplicaChecker, 'record' | 'stepIfPresent'>;
   /** Whether this node leads a cluster in which other nodes keep documents too. */
   readonly isInCharge: () => boolean;
   readonly clock: Clock;
@@ -64,18 +64,16 @@ export class DailyReplicaCheck extends BackgroundTask {
 
   /** @throws TercetError when this node has to stop */
   async #step(database: string, after: string | undefined): Promise<CheckStep | undefined> {
-    const { checker, clock, databases, isInCharge, log } = this.#context;
+    const { checker, clock, isInCharge, log } = this.#context;
     if (this.isClosed || !isInCharge()) throw failure('not_leader');
     const beganMs = clock.monotonic();
-    const step = await checker.step(database, after, 0).catch((error: unknown) => {
-      if (!(error instanceof TercetError) || databases.has(database)) throw error;
-    });
+    const step = await checker.stepIfPresent(database, after, 0);
     if (step && step.differences.length > 0)
       log.error(
         { database, documents: step.differences.slice(0, loggedDocumentsMax) },
         'replicas differ: run "tercet check"',
       );
     await this.pause(Math.min((clock.monotonic() - beganMs) * pausePerWorkedMs, pauseMsMax));
-    return step ?? undefined;
+    return step;
   }
 }

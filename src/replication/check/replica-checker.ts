@@ -3,11 +3,14 @@
 import { databaseNotFoundError, failure, TercetError } from '../../core/errors/errors.ts';
 import type { Logger } from '../../core/runtime/logger.ts';
 import type { Clock } from '../../core/runtime/ports.ts';
+import { sleepUnlessAborted } from '../../core/runtime/sleep.ts';
+import { awaitUnlessAborted } from '../../core/runtime/timeouts.ts';
 import {
   addOutcomeToCheckRecord,
   type CheckOutcome,
   type CheckRecord,
   checkRecordId,
+  type DifferingDatabase,
   readCheckRecord,
 } from '../../storage/database/check-record.ts';
 import type { MemberReleases } from '../cluster/member-releases.ts';
@@ -17,7 +20,13 @@ import type { MessageCodec } from '../peers/json-shapes.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import { type PeerRequester, sendPeerRequest } from '../peers/typed-requests.ts';
 import type { LeaderlessServices } from '../services/leaderless-services.ts';
-import type { CheckStep, LeafRequest, RepairRequest, ReplicaCheckService } from '../services/replica-check.ts';
+import type {
+  CheckStep,
+  FindDifferingDatabases,
+  LeafRequest,
+  RepairRequest,
+  ReplicaCheckService,
+} from '../services/replica-check.ts';
 import {
   type AskReplica,
   type CheckRequest,
@@ -26,6 +35,7 @@ import {
   replicaCheckPeerRequest,
 } from './check-messages.ts';
 import { type CheckResponderContext, respondToCheckRequest } from './check-responder.ts';
+import { checkDatabases } from './check-run.ts';
 import { CheckStepRunner } from './check-step.ts';
 
 export interface ReplicaCheckerContext extends Omit<CheckResponderContext, 'signal'> {
@@ -36,9 +46,14 @@ export interface ReplicaCheckerContext extends Omit<CheckResponderContext, 'sign
   readonly transport: PeerRequester;
   /** The other members that keep documents. */
   readonly peers: () => readonly string[];
+  readonly leader: () => string | undefined;
   readonly releases: Pick<MemberReleases, 'runsAtLeast'>;
   readonly leaderless: Pick<LeaderlessServices, 'placementOf'>;
 }
+
+/** A gap that outlasts these tries stops nothing, because a node of an earlier release, or a lost one, would stop it for ever. */
+const triesMax = 3;
+const retryMs = 1_000;
 
 export class ReplicaChecker implements ReplicaCheckService {
   readonly #context: ReplicaCheckerContext & CheckResponderContext;
@@ -71,6 +86,32 @@ export class ReplicaChecker implements ReplicaCheckService {
     return this.#identityOf(database) === identity ? step : this.step(database, after, msMax);
   }
 
+  /** Undefined: the database has been deleted. */
+  stepIfPresent(database: string, after: string | undefined, msMax?: number): Promise<CheckStep | undefined> {
+    return this.step(database, after, msMax).catch((error: unknown) => {
+      if (error instanceof TercetError && !this.#context.databases.has(database)) return undefined;
+      throw error;
+    });
+  }
+
+  readonly findDiffering: FindDifferingDatabases = async (databases, { isWanted, onProgress, signal }) => {
+    for (let tries = 1; ; tries++) {
+      let documents = 0;
+      const step = async (database: string, after: string | undefined) => {
+        if (!isWanted()) return undefined;
+        const result = await awaitUnlessAborted(signal, () => this.stepIfPresent(database, after));
+        documents += result?.documents ?? 0;
+        onProgress?.(documents);
+        return result;
+      };
+      const { complete, differing } = await checkDatabases(databases, { databasesAtOnce: 4, step });
+      if (signal.aborted || !isWanted()) return undefined;
+      await awaitUnlessAborted(signal, () => this.#recordAtLeader(differing));
+      if (complete || differing.length > 0 || tries === triesMax) return differing;
+      await sleepUnlessAborted(this.#context.clock, retryMs, signal);
+    }
+  };
+
   readLeaf({ database, node, ...leaf }: LeafRequest): ReturnType<ReplicaCheckService['readLeaf']> {
     return this.#askAbout(database)(node, 'leaf', leaf);
   }
@@ -87,6 +128,18 @@ export class ReplicaChecker implements ReplicaCheckService {
     return recorded;
   }
 
+  /** The caller acts on the differences in any case. The record lets status and metrics show them. */
+  async #recordAtLeader(differing: readonly DifferingDatabase[]): Promise<void> {
+    const { leader, log, self } = this.#context;
+    try {
+      for (const { database, ...found } of differing)
+        await this.#askAbout(database)(leader() ?? self, 'record', { ...found, nodes: [...found.nodes] });
+    } catch (err) {
+      if (!(err instanceof TercetError)) throw err;
+      log.warn({ err }, 'a difference between replicas is not recorded');
+    }
+  }
+
   async #recordAlone(outcome: CheckOutcome): Promise<CheckRecord> {
     const { clock, databases } = this.#context;
     if (!databases.has('_users'))
@@ -99,6 +152,11 @@ export class ReplicaChecker implements ReplicaCheckService {
   }
 
   async #respond(request: CheckRequest): Promise<object> {
+    if (request.op === 'record') {
+      const { database, documents, nodes } = request;
+      await this.record({ databases: [database], complete: false, differing: [{ database, documents, nodes }] });
+      return {};
+    }
     const response = await respondToCheckRequest(this.#context, request);
     if (request.op === 'repair') {
       const { database, from } = request;

@@ -1,7 +1,7 @@
 /** The interface through which `/_check` compares and repairs replicas, and the bodies of its requests. */
 
 import type { CheckedReplica, DocumentDifference, OddDocument } from '../../core/check/repair-plan.ts';
-import type { CheckOutcome, CheckRecord } from '../../storage/database/check-record.ts';
+import type { CheckOutcome, CheckRecord, DifferingDatabase } from '../../storage/database/check-record.ts';
 
 /** The result of comparing the next part of a database. */
 export interface CheckStep {
@@ -36,6 +36,21 @@ export interface StoredLeaf {
   readonly base64?: string | undefined;
   readonly attachments?: readonly string[] | undefined;
 }
+
+export interface ComparisonOptions {
+  /** Asked before each step. */
+  readonly isWanted: () => boolean;
+  /** Ends the wait for a step, too. */
+  readonly signal: AbortSignal;
+  /** Hears how many documents have been compared. */
+  readonly onProgress?: (documents: number) => void;
+}
+
+/** Compares whole databases before one replica replaces the others, and records what differs. Undefined: it was ended early. */
+export type FindDifferingDatabases = (
+  databases: readonly string[],
+  options: ComparisonOptions,
+) => Promise<readonly DifferingDatabase[] | undefined>;
 
 export interface ReplicaCheckService {
   /** Compares the documents behind `after`, for about a second. @throws TercetError `not_found` */

@@ -10,7 +10,8 @@ import type { LeaderlessStrategy } from '../../replication/leaderless/leaderless
 import type { RaftLogSubsystem } from '../../replication/log/replicated-log.ts';
 import type { RegionManager } from '../../replication/multi-leader/regions/region-manager.ts';
 
-interface ReplicaCheckParts extends Omit<ReplicaCheckerContext, 'catchUp' | 'catchUpCatalog' | 'peers' | 'refetch'> {
+interface ReplicaCheckParts
+  extends Omit<ReplicaCheckerContext, 'catchUp' | 'catchUpCatalog' | 'leader' | 'peers' | 'refetch'> {
   readonly cluster: ClusterNode;
   readonly clusterLog: RaftLogSubsystem;
   readonly region: RegionManager;
@@ -35,8 +36,9 @@ export function addReplicaCheck(parts: NodeLifecycle, context: ReplicaCheckParts
     catchUps[databases.replication(name).strategy]([name], from);
   const refetch = (database: string, from: string) =>
     (databases.replication(database).region === undefined ? clusterLog : region).refetch(database, from);
-  const checker = parts.add(new ReplicaChecker({ ...context, peers, catchUp, catchUpCatalog, refetch }));
-  const isInCharge = () => cluster.status().leader === self && peers().length > 0;
+  const leader = () => cluster.status().leader;
+  const checker = parts.add(new ReplicaChecker({ ...context, leader, peers, catchUp, catchUpCatalog, refetch }));
+  const isInCharge = () => leader() === self && peers().length > 0;
   parts.add(new DailyReplicaCheck({ ...context, checker, isInCharge }));
   return checker;
 }

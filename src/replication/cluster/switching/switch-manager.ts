@@ -9,10 +9,11 @@ import { isReplicaHolder, type SwitchCutoverCommand } from '../../../core/replic
 import { BackgroundTask } from '../../../core/runtime/background-task.ts';
 import type { Logger } from '../../../core/runtime/logger.ts';
 import type { RandomSource } from '../../../core/runtime/ports.ts';
-import { readCheckRecord } from '../../../storage/database/check-record.ts';
+import { type DifferingDatabase, readCheckRecord } from '../../../storage/database/check-record.ts';
 import { type Databases, isSystemDatabase } from '../../../storage/database/databases.ts';
 import type { ActiveStrategySwitch } from '../../../storage/database/model.ts';
 import type { StrategySwitchRaftCommand } from '../../log/catalog/raft-commands.ts';
+import type { FindDifferingDatabases } from '../../services/replica-check.ts';
 import type {
   StrategySwitchProgressSurvey,
   StrategySwitchRequest,
@@ -50,6 +51,7 @@ export interface StrategySwitchManagerContext extends StrategySwitchStepExecutor
   readonly random: RandomSource;
   readonly log: Logger;
   readonly releases: Pick<MemberReleases, 'runsAtLeast'>;
+  readonly findDiffering: FindDifferingDatabases;
 }
 
 /** The responses that the leader has got in one switch. */
@@ -176,6 +178,8 @@ export class StrategySwitchManager implements StrategySwitchServices {
           return task.isClosed ? undefined : this.#view(name, switching.identity);
         case 'ask':
           return this.#requestAsLeader(name, effect, collected);
+        case 'compare':
+          return this.#compare(name, switching.identity, task.signal);
         case 'log': {
           const step = effect.command;
           const feeds = step.kind === 'succeed' ? { feeds: preSwitchFeedsOf(collected, step) } : undefined;
@@ -195,6 +199,16 @@ export class StrategySwitchManager implements StrategySwitchServices {
     };
     const steps = leadStrategySwitch<Target>();
     for (let step = steps.next(); step.done !== true; ) step = steps.next(await perform(step.value));
+  }
+
+  async #compare(name: string, identity: string, signal: AbortSignal): Promise<string | undefined> {
+    const { databases, findDiffering } = this.#context;
+    const { comparisons } = this.#participant;
+    const isWanted = () => databases.replication(name).switching?.identity === identity;
+    const onProgress = (documents: number) => comparisons.set(name, documents);
+    const comparing = findDiffering([name], { isWanted, onProgress, signal });
+    const [found] = (await comparing.finally(() => comparisons.delete(name))) ?? [];
+    return found && formatDifference(found);
   }
 
   async #requestAsLeader(
@@ -259,10 +273,12 @@ export class StrategySwitchManager implements StrategySwitchServices {
 /** The other replicas become copies of the base, so an odd copy there would replace all right ones. */
 function findDifferingReplicasBlockers(databases: Databases, name: string): StrategySwitchProgressSurvey['blockers'] {
   const found = readCheckRecord(databases).differing.find(({ database }) => database === name);
-  if (found === undefined) return [];
-  const odd = found.nodes.length === 0 ? '' : `, with odd copies on ${found.nodes.join(', ')}`;
-  const reason = `The replicas differ${odd}. A switch could lose the right copies, so run "tercet check --database ${name} --repair" first.`;
-  return [{ kind: 'replicas_differ', node: null, reason }];
+  return found === undefined ? [] : [{ kind: 'replicas_differ', node: null, reason: formatDifference(found) }];
+}
+
+function formatDifference({ database, nodes }: DifferingDatabase): string {
+  const odd = nodes.length === 0 ? '' : `, with odd copies on ${nodes.join(', ')}`;
+  return `The replicas differ${odd}. A switch could lose the right copies, so run "tercet check --database ${database} --repair" first.`;
 }
 
 function rolesIn(statuses: StrategySwitchStatusByNode, base: string): SwitchBaseAndSourceNodes | undefined {

@@ -57,6 +57,9 @@ export class StrategySwitchStepExecutor {
   /** By name, for the switches whose roles this node has heard. */
   readonly #begun = new Map<string, { readonly prepared: number; readonly mapper?: StrategySwitchSequenceMapper }>();
 
+  /** By name, the number of documents so far in each comparison that this node runs as the leader. */
+  readonly comparisons = new Map<string, number>();
+
   constructor(context: StrategySwitchStepExecutorContext) {
     this.#context = context;
     const { databases, inbox } = context;
@@ -198,6 +201,8 @@ export class StrategySwitchStepExecutor {
       return blockedBy('is bootstrapping');
     if (switching === undefined) return {};
     if (!this.#begun.has(name)) return blockedBy('has not begun yet');
+    if (this.comparisons.has(name))
+      return blockedBy(`compares the replicas, ${this.comparisons.get(name)!.toLocaleString('en')} documents so far`);
     const { blocker, isStuck } = this.#begun.get(name)!.mapper ?? {};
     return blocker === undefined ? {} : blockedBy(blocker, isStuck);
   }

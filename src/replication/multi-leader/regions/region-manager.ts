@@ -46,6 +46,7 @@ import {
   shouldMoveToBetterRegionGroup,
 } from '../core/region-formation.ts';
 import type { ReplicationPeer } from '../links/replication-peer.ts';
+import { FoundingCheck, type FoundingCheckContext } from './founding-check.ts';
 import { answerWhichReplicasAreMissing } from './missed-switches.ts';
 import {
   type ClusterCatalogAndRaftGroup,
@@ -74,7 +75,7 @@ const strandedMs = 30_000;
 const groupChangeDelayMs = 5_000;
 const clusterAppliedMsMax = 5_000;
 
-export interface RegionManagerContext extends RaftLogSubsystemContext {
+export interface RegionManagerContext extends RaftLogSubsystemContext, Pick<FoundingCheckContext, 'findDiffering'> {
   /** See `--region`. */
   readonly name: string | undefined;
   /** See `--topology`. Default: each region copies from all. */
@@ -96,6 +97,7 @@ export class RegionManager implements RegionServices {
   readonly #context: RegionManagerContext;
   readonly #replicated: RaftLogSubsystem;
   readonly #statusPoller: RegionStatusPoller;
+  readonly #foundingCheck: FoundingCheck;
   readonly #listeners = new Set<() => void>();
   readonly #linkPlanner: RegionLinkPlanner;
   #parts: ClusterCatalogAndRaftGroup | undefined;
@@ -125,6 +127,7 @@ export class RegionManager implements RegionServices {
       isPresent: (node) => this.isPresent(node),
       isWritable: () => context.store.health().kind === 'writable',
     });
+    this.#foundingCheck = new FoundingCheck(context, () => this.#statusPoller.wake());
     this.#statusPoller = new RegionStatusPoller({
       inbox,
       transport,
@@ -356,7 +359,7 @@ export class RegionManager implements RegionServices {
 
   async close(): Promise<void> {
     this.#isClosing = true;
-    await this.#statusPoller.close();
+    await Promise.all([this.#statusPoller.close(), this.#foundingCheck.close()]);
     this.#opened?.stopListening();
     await this.#replicated.close();
   }
@@ -404,7 +407,8 @@ export class RegionManager implements RegionServices {
             usesPullReplication(databases.replication(database)),
           ),
         });
-        if (decision.kind === 'found') await this.#found(region);
+        if (decision.kind !== 'found') this.#foundingCheck.forget();
+        if (decision.kind === 'found') await this.#foundIfEqual(region);
         else if (decision.kind === 'join') await this.#join(region, decision);
         else this.#logWaitReason(decision.reason);
       } else if (
@@ -431,7 +435,9 @@ export class RegionManager implements RegionServices {
     return this.#worseSince !== undefined && clock.monotonic() - this.#worseSince >= waitMs;
   }
 
-  async #found(region: string): Promise<void> {
+  async #foundIfEqual(region: string): Promise<void> {
+    if (!this.#foundingCheck.areReplicasEqual()) return this.#logWaitReason('the replicas have to be found equal');
+    this.#foundingCheck.forget();
     const { clusterUuid: cluster, log, random, self, store } = this.#context;
     const member = random.hex(16);
     const group = buildNodeId(self, member);

@@ -9,8 +9,12 @@ const minuteMs = 60_000;
 /**
  * Leads a switch whose base is on n1, until it ends or twenty minutes have passed.
  * @param differenceOf how a node differs from one that is ready; `silent`: it does not answer
+ * @param found what a comparison of the replicas finds
  */
-function lead(differenceOf: (node: string, now: number) => Partial<StrategySwitchNodeStatus> | 'silent' | undefined) {
+function lead(
+  differenceOf: (node: string, now: number) => Partial<StrategySwitchNodeStatus> | 'silent' | undefined,
+  found?: string,
+) {
   const members = nodes.map((name) => ({ name, hasDocuments: true, canSwitch: true }));
   const base = { incarnation: 'n1', place: 5, counters: '' };
   const requests: StrategySwitchStepRequest[] = [];
@@ -30,6 +34,8 @@ function lead(differenceOf: (node: string, now: number) => Partial<StrategySwitc
     } else if (effect.kind === 'ask') {
       requests.push(effect.request);
       step = steps.next(new Map(effect.nodes.flatMap(responseOf)));
+    } else if (effect.kind === 'compare') {
+      step = steps.next(found);
     } else {
       const applied = applyStrategySwitchCommand(state, effect.command, now);
       if (applied.kind !== 'changed') return { last: effect.command, minutes: Math.round(now / minuteMs), requests };
@@ -45,6 +51,12 @@ describe('the leader of a switch', () => {
     const own = { incarnation: 'west', place: 3, counters: '' };
     const { requests } = lead((node) => (node === 'n1' ? undefined : { own, isFollower: node === 'n2' }));
     expect(requests.find(({ op }) => op === 'gather')).toMatchObject({ ends: [{ node: 'n3', place: 3 }] });
+  });
+
+  it('rolls the switch back when the replicas differ, and holds no write back for it', () => {
+    const { last, requests } = lead(() => undefined, 'The replicas differ.');
+    expect(last).toMatchObject({ kind: 'cancel', reason: 'The replicas differ.' });
+    expect(requests).toEqual([{ op: 'standing' }]);
   });
 
   it('rolls the switch back when a node has failed to copy for five minutes', () => {
