@@ -145,6 +145,16 @@ describe.each([...strategies, ...rules, 'leaderless&resolver=merge', 'leaderless
       }
       expect(notes.sync.refused).toEqual([]);
     });
+
+    it('drops a purged document that it has made on top of a deletion', async () => {
+      const name = await aged(query);
+      const { notes } = watchedPhone(name);
+      await notes.synced();
+      await notes.put({ _id: 'same', title: 'secret' });
+      await notes.synced();
+      await call(`POST /${name}/_purge`, { same: [(await read(`${name}/same`))._rev] });
+      await until(async () => String(await idsIn(notes)) === 'live');
+    });
   },
 );
 

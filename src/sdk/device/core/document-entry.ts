@@ -363,6 +363,14 @@ export function neverAcknowledgedRevisions({
   return unsent.filter((revision) => !taken.some((lineage) => lineage.has(revision)));
 }
 
+/**
+ * For an entry that is written in a refill, but not from a node's answer. It would pass for one that the refill has brought, and so
+ * outlive a purge.
+ */
+export function flagAsUnseenByRefill(entry: DeviceDocumentEntry): DeviceDocumentEntry {
+  return entry.history ? { ...entry, isStale: true } : entry;
+}
+
 /** The entry waits for a node to confirm it. No comparison has this number. */
 export function flagDeviceEntryUnconfirmed(entry: DeviceDocumentEntry): DeviceDocumentEntry {
   return { ...entry, isStale: true, comparison: -1 };

@@ -23,6 +23,7 @@ import {
   type DeviceDocumentEntry,
   type DeviceEntryChange,
   type DeviceWriteContext,
+  flagAsUnseenByRefill,
   flagDeviceEntryUnconfirmed,
   hasUnsentRevisions,
   liveLeavesKeyOf,
@@ -168,7 +169,7 @@ function flagAsPartial(entry: DeviceDocumentEntry): DeviceDocumentEntry {
 
 /** No feed tells of the purge of a document that is deleted or outside the selector. A draft that cares asks again. */
 function forgetThatNodeHasIt(entry: DeviceDocumentEntry): DeviceDocumentEntry {
-  return entry.isGoneAtNode === false ? { ...entry, isGoneAtNode: undefined } : entry;
+  return entry.isGoneAtNode === false ? flagAsUnseenByRefill({ ...entry, isGoneAtNode: undefined }) : entry;
 }
 
 function joinDocuments(

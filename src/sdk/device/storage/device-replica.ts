@@ -13,6 +13,7 @@ import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,
   type DeviceWriteContext,
+  flagAsUnseenByRefill,
   hasUnsentOrRefusedEdits,
 } from '../core/document-entry.ts';
 import { applyDraftSaveToDeviceEntry, type DraftSave } from '../core/draft-saves.ts';
@@ -138,7 +139,7 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
     let result!: Result;
     await this.change((pages, context) => {
       result = decide(pages.entry(id), context);
-      return { entries: [result.entry] };
+      return { entries: [pages.facts.refillsFrom ? flagAsUnseenByRefill(result.entry) : result.entry] };
     });
     return result;
   }
