@@ -1,7 +1,12 @@
 /** A replication ends with every document at its target or names the missing ones, and it runs only as long as its document asks. */
 
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { systemClock } from '../../src/core/runtime/system-clock.ts';
+import { systemRandom } from '../../src/core/runtime/system-random.ts';
 import type { TercetNode } from '../../src/node.ts';
+import { HttpCheckpoints } from '../../src/replication/replicator/http-checkpoints.ts';
+import { ReplicatorHttpClient } from '../../src/replication/replicator/http-client.ts';
+import { RequestRetrier } from '../../src/replication/replicator/request-retrier.ts';
 import { isReplicationCheckpoint } from '../../src/storage/database/backup/backed-up-locals.ts';
 import { type Answer, type Double, startJudge } from './remote-double.ts';
 import { call, eventually, ok, openWorld, type World } from './replication-world.ts';
@@ -224,6 +229,26 @@ describe('a target', () => {
     const { rows } = await ok(there.url, 'GET', `/${pair.name}/_local_docs?include_docs=true`);
     const bodies = rows.map(({ doc }: { doc: object }) => Buffer.from(JSON.stringify(doc)));
     expect(bodies.map(isReplicationCheckpoint)).toEqual([true, true]);
+  });
+
+  test('that is created again refuses a checkpoint that goes on from one under a former id', async () => {
+    const { name } = await openPair();
+    const retrier = new RequestRetrier({ clock: systemClock, mode: 'brief' });
+    const address = { url: `${there.url}/${name}`, headers: {} };
+    const client = new ReplicatorHttpClient(address, { idleMs: 10_000, connectionsMax: 1, retrier });
+    onTestFinished(() => client.close());
+    const [checkpoints, { signal }] = [new HttpCheckpoints(client, name, systemRandom), new AbortController()];
+    await ok(there.url, 'PUT', `/${name}/_local/former`, {
+      session_id: 'a',
+      source_last_seq: '3',
+      replication_id_version: 4,
+      history: [],
+    });
+    await checkpoints.read('present', signal);
+    const former = await checkpoints.read('former', signal);
+    await ok(there.url, 'DELETE', `/${name}`);
+    await ok(there.url, 'PUT', `/${name}`);
+    await expect(checkpoints.write('present', former!, signal)).rejects.toMatchObject({ error: 'checkpoint_changed' });
   });
 
   test('that goes back to its last checkpoint after a write gets the document again', async () => {

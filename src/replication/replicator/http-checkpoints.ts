@@ -47,6 +47,9 @@ export class HttpCheckpoints {
     // It has the fields by which a backup knows a checkpoint, because a restored database must not have it either.
     if (this.#known.get(anchorIdOf(id)) === undefined)
       await this.#put(anchorIdOf(id), { session_id: this.#random.hex(16), source_last_seq: '0' }, signal);
+    // The first checkpoint may go on from one that was read under a former id.
+    for (const [other, known] of this.#hasWritten ? [] : this.#known)
+      if (known?.history !== undefined && other !== id) await this.verify(other, signal);
     await this.verify(id, signal);
     await this.#put(id, { ...checkpoint, anchor: this.#known.get(anchorIdOf(id))?.session_id ?? null }, signal);
     this.#hasWritten = true;
