@@ -49,7 +49,7 @@ import { LinkDamageRecorder } from './replication/peers/link-damage.ts';
 import { createLeaderRoutedDatabases } from './replication/replicator/create-endpoints.ts';
 import { createNodeReplicator } from './replication/replicator/node-replicator.ts';
 import { ReplicatorDatabaseMigration } from './replication/replicator/replicator-database-migration.ts';
-import type { FindDifferingDatabases } from './replication/services/replica-check.ts';
+import type { CompareDatabases } from './replication/services/replica-check.ts';
 import type { ReplicationStrategies } from './replication/services/strategy.ts';
 import { SingleLeaderStrategy } from './replication/single-leader/single-leader.ts';
 import { DynamicClusterConfig } from './server/access/dynamic-settings.ts';
@@ -200,7 +200,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   const members = () => cluster.status().members;
   const changeSettings = cluster.changeSettings.bind(cluster);
   const removal = () => cluster.removal();
-  const findDiffering: FindDifferingDatabases = (names, options) => replicaCheck.findDiffering(names, options);
+  const compareDatabases: CompareDatabases = (names, options) => replicaCheck.compare(names, options);
   const singleLeader = new SingleLeaderStrategy({ ...base, cluster, replicated: clusterLog });
   const region = parts.add(
     new RegionManager({
@@ -210,7 +210,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
       members,
       changeSettings,
       removal,
-      findDiffering,
+      compareDatabases,
     }),
   );
   const leaderless = new LeaderlessStrategy({
@@ -363,7 +363,16 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   const copying = addStrategySwitchCopier(parts, { ...base, indexes });
   const freeBytes = async () => (isInMemory ? undefined : (await readDiskSpace(dataDirectory))?.freeBytes);
   const switches = parts.add(
-    new StrategySwitchManager({ ...base, cluster, region, leaderless, readiness, copying, freeBytes, findDiffering }),
+    new StrategySwitchManager({
+      ...base,
+      cluster,
+      region,
+      leaderless,
+      readiness,
+      copying,
+      freeBytes,
+      compareDatabases,
+    }),
   );
   const collaboration = new LiveDocumentRegistry({
     ...base,

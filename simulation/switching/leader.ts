@@ -72,7 +72,7 @@ export class SimulatedSwitchLeader {
     if (done === true) this.#isLeading = false;
     else if (effect.kind === 'ask') this.#ask(identity, effect, resume);
     // Simulated disks change no byte in silence.
-    else if (effect.kind === 'compare') resume(undefined);
+    else if (effect.kind === 'compare') resume({ kind: 'equal' });
     else if (effect.kind === 'log') {
       const ended = effect.command.kind === 'succeed' && { feeds: [...this.#feeds.values()] };
       life.propose({ ...effect.command, ...ended, identity }, () => resume(undefined));

@@ -113,7 +113,7 @@ export async function openRegionNode(
     changeSettings: async () => {},
     requireWriter: () => ({ name: undefined, roles: [], isAdmin: true }),
     removal: () => undefined,
-    findDiffering: async () => [],
+    compareDatabases: async () => ({ differing: [], gaps: new Map() }),
     members: () => (isRemoved ? [self] : [self, peer]).map((name) => ({ name, kind: 'voter' })),
   });
   await databases.open((...routed) => region.routeWrites(...routed) ?? routed[2]);

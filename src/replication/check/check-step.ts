@@ -28,6 +28,8 @@ type Reading = ReadonlyMap<string, readonly InspectedCopy[]>;
 /** A step takes no further page once it has so many suspects. */
 const suspectsPerStep = 1_000;
 
+export const endlessLagGap = 'With anti_entropy=false, replicas may lag for ever, and some do.';
+
 export class CheckStepRunner {
   readonly #options: CheckStepOptions;
   /** The nodes that have answered every request so far. */
@@ -128,7 +130,7 @@ export class CheckStepRunner {
 
   async #catchUp(): Promise<boolean> {
     if (!this.#options.mayCatchUp) {
-      this.#gaps.push('With anti_entropy=false, replicas may lag for ever, and some do.');
+      this.#gaps.push(endlessLagGap);
       return false;
     }
     const nodes = [...this.#nodes];

@@ -3,7 +3,6 @@
 import { databaseNotFoundError, failure, TercetError } from '../../core/errors/errors.ts';
 import type { Logger } from '../../core/runtime/logger.ts';
 import type { Clock } from '../../core/runtime/ports.ts';
-import { sleepUnlessAborted } from '../../core/runtime/sleep.ts';
 import { awaitUnlessAborted } from '../../core/runtime/timeouts.ts';
 import {
   addOutcomeToCheckRecord,
@@ -22,7 +21,7 @@ import { type PeerRequester, sendPeerRequest } from '../peers/typed-requests.ts'
 import type { LeaderlessServices } from '../services/leaderless-services.ts';
 import type {
   CheckStep,
-  FindDifferingDatabases,
+  CompareDatabases,
   LeafRequest,
   RepairRequest,
   ReplicaCheckService,
@@ -36,7 +35,7 @@ import {
 } from './check-messages.ts';
 import { type CheckResponderContext, respondToCheckRequest } from './check-responder.ts';
 import { checkDatabases } from './check-run.ts';
-import { CheckStepRunner } from './check-step.ts';
+import { CheckStepRunner, endlessLagGap } from './check-step.ts';
 
 export interface ReplicaCheckerContext extends Omit<CheckResponderContext, 'signal'> {
   readonly self: string;
@@ -51,9 +50,7 @@ export interface ReplicaCheckerContext extends Omit<CheckResponderContext, 'sign
   readonly leaderless: Pick<LeaderlessServices, 'placementOf'>;
 }
 
-/** A gap that outlasts these tries stops nothing, because a node of an earlier release, or a lost one, would stop it for ever. */
-const triesMax = 3;
-const retryMs = 1_000;
+const earlierReleaseGap = 'It runs a release before 0.6.0.';
 
 export class ReplicaChecker implements ReplicaCheckService {
   readonly #context: ReplicaCheckerContext & CheckResponderContext;
@@ -94,22 +91,23 @@ export class ReplicaChecker implements ReplicaCheckService {
     });
   }
 
-  readonly findDiffering: FindDifferingDatabases = async (databases, { isWanted, onProgress, signal }) => {
-    for (let tries = 1; ; tries++) {
-      let documents = 0;
-      const step = async (database: string, after: string | undefined) => {
-        if (!isWanted()) return undefined;
-        const result = await awaitUnlessAborted(signal, () => this.stepIfPresent(database, after));
-        documents += result?.documents ?? 0;
-        onProgress?.(documents);
-        return result;
-      };
-      const { complete, differing } = await checkDatabases(databases, { databasesAtOnce: 4, step });
-      if (signal.aborted || !isWanted()) return undefined;
-      await awaitUnlessAborted(signal, () => this.#recordAtLeader(differing));
-      if (complete || differing.length > 0 || tries === triesMax) return differing;
-      await sleepUnlessAborted(this.#context.clock, retryMs, signal);
-    }
+  readonly compare: CompareDatabases = async (databases, { isWanted, onProgress, signal }) => {
+    const gaps = new Map<string, string>();
+    let documents = 0;
+    let isEnded = false;
+    const step = async (database: string, after: string | undefined) => {
+      isEnded ||= !isWanted();
+      const result = isEnded ? undefined : await awaitUnlessAborted(signal, () => this.stepIfPresent(database, after));
+      // No further try would close the other gaps.
+      const gap = result?.gaps.find((each) => each !== endlessLagGap && !each.endsWith(earlierReleaseGap));
+      if (gap !== undefined) gaps.set(database, gap);
+      documents += result?.documents ?? 0;
+      onProgress?.(documents);
+      return result;
+    };
+    const { differing } = await checkDatabases(databases, { databasesAtOnce: 4, step });
+    await awaitUnlessAborted(signal, () => this.#recordAtLeader(differing));
+    return isEnded || signal.aborted ? undefined : { differing, gaps };
   };
 
   readLeaf({ database, node, ...leaf }: LeafRequest): ReturnType<ReplicaCheckService['readLeaf']> {
@@ -176,7 +174,7 @@ export class ReplicaChecker implements ReplicaCheckService {
     const identity = this.#identityOf(database);
     return async (node, op, fields) => {
       if (node !== self && releases.runsAtLeast(node, '0.6.0') === false)
-        throw failure('service_unavailable', `${node}: It runs a release before 0.6.0.`);
+        throw failure('service_unavailable', `${node}: ${earlierReleaseGap}`);
       const request = { ...fields, op, database, identity } as CheckRequest;
       const message = { ...replicaCheckPeerRequest, response: checkResponseShapes[op] as MessageCodec<object> };
       try {

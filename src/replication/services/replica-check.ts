@@ -46,11 +46,17 @@ export interface ComparisonOptions {
   readonly onProgress?: (documents: number) => void;
 }
 
+export interface ComparisonResult {
+  readonly differing: readonly DifferingDatabase[];
+  /** By database, a sentence about a replica that was left out, and that a later try may reach. */
+  readonly gaps: ReadonlyMap<string, string>;
+}
+
 /** Compares whole databases before one replica replaces the others, and records what differs. Undefined: it was ended early. */
-export type FindDifferingDatabases = (
+export type CompareDatabases = (
   databases: readonly string[],
   options: ComparisonOptions,
-) => Promise<readonly DifferingDatabase[] | undefined>;
+) => Promise<ComparisonResult | undefined>;
 
 export interface ReplicaCheckService {
   /** Compares the documents behind `after`, for about a second. @throws TercetError `not_found` */

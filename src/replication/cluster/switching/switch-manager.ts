@@ -13,7 +13,7 @@ import { type DifferingDatabase, readCheckRecord } from '../../../storage/databa
 import { type Databases, isSystemDatabase } from '../../../storage/database/databases.ts';
 import type { ActiveStrategySwitch } from '../../../storage/database/model.ts';
 import type { StrategySwitchRaftCommand } from '../../log/catalog/raft-commands.ts';
-import type { FindDifferingDatabases } from '../../services/replica-check.ts';
+import type { CompareDatabases } from '../../services/replica-check.ts';
 import type {
   StrategySwitchProgressSurvey,
   StrategySwitchRequest,
@@ -21,6 +21,7 @@ import type {
 } from '../../services/switching.ts';
 import type { MemberReleases } from '../member-releases.ts';
 import {
+  type ComparisonOutcome,
   cutoverWritePauseMsForRoundTrip,
   leadStrategySwitch,
   type StrategySwitchEffect,
@@ -51,7 +52,7 @@ export interface StrategySwitchManagerContext extends StrategySwitchStepExecutor
   readonly random: RandomSource;
   readonly log: Logger;
   readonly releases: Pick<MemberReleases, 'runsAtLeast'>;
-  readonly findDiffering: FindDifferingDatabases;
+  readonly compareDatabases: CompareDatabases;
 }
 
 /** The responses that the leader has got in one switch. */
@@ -201,14 +202,16 @@ export class StrategySwitchManager implements StrategySwitchServices {
     for (let step = steps.next(); step.done !== true; ) step = steps.next(await perform(step.value));
   }
 
-  async #compare(name: string, identity: string, signal: AbortSignal): Promise<string | undefined> {
-    const { databases, findDiffering } = this.#context;
+  async #compare(name: string, identity: string, signal: AbortSignal): Promise<ComparisonOutcome> {
     const { comparisons } = this.#participant;
-    const isWanted = () => databases.replication(name).switching?.identity === identity;
+    const isWanted = () => this.#view(name, identity) !== undefined;
     const onProgress = (documents: number) => comparisons.set(name, documents);
-    const comparing = findDiffering([name], { isWanted, onProgress, signal });
-    const [found] = (await comparing.finally(() => comparisons.delete(name))) ?? [];
-    return found && formatDifference(found);
+    const comparing = this.#context.compareDatabases([name], { isWanted, onProgress, signal });
+    const result = await comparing.finally(() => comparisons.delete(name));
+    if (result === undefined) return { kind: 'gap', reason: 'The leader was interrupted.' };
+    const [found, gap] = [result.differing[0], result.gaps.get(name)];
+    if (found !== undefined) return { kind: 'differ', reason: formatDifference(found) };
+    return gap === undefined ? { kind: 'equal' } : { kind: 'gap', reason: gap };
   }
 
   async #requestAsLeader(

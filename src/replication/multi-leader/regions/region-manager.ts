@@ -75,7 +75,7 @@ const strandedMs = 30_000;
 const groupChangeDelayMs = 5_000;
 const clusterAppliedMsMax = 5_000;
 
-export interface RegionManagerContext extends RaftLogSubsystemContext, Pick<FoundingCheckContext, 'findDiffering'> {
+export interface RegionManagerContext extends RaftLogSubsystemContext, Pick<FoundingCheckContext, 'compareDatabases'> {
   /** See `--region`. */
   readonly name: string | undefined;
   /** See `--topology`. Default: each region copies from all. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { applyStrategySwitchCommand, type StrategySwitchState } from '../../../../core/replication/switch-state.ts';
-import { leadStrategySwitch } from './switch-leader.ts';
+import { type ComparisonOutcome, leadStrategySwitch } from './switch-leader.ts';
 import type { StrategySwitchNodeStatus, StrategySwitchStepRequest } from './switch-status.ts';
 
 const nodes = ['n1', 'n2', 'n3'];
@@ -9,11 +9,10 @@ const minuteMs = 60_000;
 /**
  * Leads a switch whose base is on n1, until it ends or twenty minutes have passed.
  * @param differenceOf how a node differs from one that is ready; `silent`: it does not answer
- * @param found what a comparison of the replicas finds
  */
 function lead(
   differenceOf: (node: string, now: number) => Partial<StrategySwitchNodeStatus> | 'silent' | undefined,
-  found?: string,
+  compare: (now: number) => ComparisonOutcome = () => ({ kind: 'equal' }),
 ) {
   const members = nodes.map((name) => ({ name, hasDocuments: true, canSwitch: true }));
   const base = { incarnation: 'n1', place: 5, counters: '' };
@@ -35,7 +34,7 @@ function lead(
       requests.push(effect.request);
       step = steps.next(new Map(effect.nodes.flatMap(responseOf)));
     } else if (effect.kind === 'compare') {
-      step = steps.next(found);
+      step = steps.next(compare(now));
     } else {
       const applied = applyStrategySwitchCommand(state, effect.command, now);
       if (applied.kind !== 'changed') return { last: effect.command, minutes: Math.round(now / minuteMs), requests };
@@ -54,9 +53,23 @@ describe('the leader of a switch', () => {
   });
 
   it('rolls the switch back when the replicas differ, and holds no write back for it', () => {
-    const { last, requests } = lead(() => undefined, 'The replicas differ.');
+    const { last, requests } = lead(
+      () => undefined,
+      () => ({ kind: 'differ', reason: 'The replicas differ.' }),
+    );
     expect(last).toMatchObject({ kind: 'cancel', reason: 'The replicas differ.' });
     expect(requests).toEqual([{ op: 'standing' }]);
+  });
+
+  it('compares again when a replica was left out, and gives up if that lasts', () => {
+    const gap = { kind: 'gap', reason: 'n1: It does not answer.' } as const;
+    const withGapUntil = (endMs: number) =>
+      lead(
+        () => undefined,
+        (now) => (now < endMs ? gap : { kind: 'equal' }),
+      );
+    expect(withGapUntil(2 * minuteMs)).toMatchObject({ last: { kind: 'succeed' }, minutes: 2 });
+    expect(withGapUntil(Infinity).last).toMatchObject({ reason: `The replicas cannot be compared. ${gap.reason}` });
   });
 
   it('rolls the switch back when a node has failed to copy for five minutes', () => {

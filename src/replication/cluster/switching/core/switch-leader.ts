@@ -16,7 +16,7 @@
  * 2. Every node with documents answers every request of the try. Silence ends the try.
  * 3. Only the log opens a gate. A node that opened by its clock could acknowledge a write after `succeed`.
  * 4. A leader reopens a database that it finds closed, because it does not know for how long writes have waited.
- * 5. A leader closes a database only once it has compared the replicas. An odd copy at the base would replace all right ones.
+ * 5. A leader closes a database only once it has found all replicas equal. An odd copy at the base would replace all right ones.
  *
  * The core is a generator: it yields one effect at a time, and the driver resumes it with the result.
  */
@@ -83,12 +83,16 @@ export type StrategySwitchEffect<To extends ReplicationStrategyAndOwners> =
   /** Resume when the entry is applied here, or when it has failed. The next `look` shows what came of it. */
   | { readonly kind: 'log'; readonly command: StrategySwitchCommand<To> };
 
+/** `gap`: a replica was left out, and the others are equal. */
+export type ComparisonOutcome =
+  | { readonly kind: 'equal' }
+  | { readonly kind: 'differ' | 'gap'; readonly reason: string };
+
 export interface StrategySwitchEffectResults<To extends ReplicationStrategyAndOwners> {
   /** Undefined: the switch is over, or this node does not lead any more. */
   readonly look: StrategySwitchLeaderView<To> | undefined;
   readonly ask: StrategySwitchStatusByNode;
-  /** A sentence about the difference. Undefined: there is none, or the switch is over. */
-  readonly compare: string | undefined;
+  readonly compare: ComparisonOutcome;
   readonly log: undefined;
 }
 
@@ -104,6 +108,7 @@ export function* leadStrategySwitch<To extends ReplicationStrategyAndOwners>(): 
   let stuckSince: number | undefined;
   let roundTripMs = Number.POSITIVE_INFINITY;
   let areEqual = false;
+  let gaps = 0;
   for (let view = yield* observe<To>(0); view !== undefined; view = yield* observe<To>(pollMs)) {
     const { now, state } = view;
     if (state.closed !== undefined) {
@@ -129,10 +134,14 @@ export function* leadStrategySwitch<To extends ReplicationStrategyAndOwners>(): 
     roundTripMs = Math.min(roundTripMs, respondedAt - now);
     const command = nextStep({ ...view, to: state.to }, state, statuses, overdue);
     if (command?.kind === 'close' && !areEqual) {
-      // Invariant 5. All nodes answer now, so the comparison covers them all.
-      const reason = (yield { kind: 'compare' }) as string | undefined;
-      areEqual = reason === undefined;
-      if (reason !== undefined) yield* log({ kind: 'cancel', prepared: state.prepared, reason });
+      // Invariant 5.
+      const outcome = (yield { kind: 'compare' }) as ComparisonOutcome;
+      if (outcome.kind === 'equal') areEqual = true;
+      else if (outcome.kind === 'gap' && ++gaps < triesMax) backoffUntil = respondedAt + backoffMsMin * 2 ** gaps;
+      else {
+        const reason = outcome.kind === 'gap' ? `The replicas cannot be compared. ${outcome.reason}` : outcome.reason;
+        yield* log({ kind: 'cancel', prepared: state.prepared, reason });
+      }
     } else if (command?.kind === 'close') {
       const pauseMs = cutoverWritePauseMsForRoundTrip(roundTripMs);
       yield* tryCutover<To>(state.prepared, respondedAt + tryShare * pauseMs);
