@@ -72,13 +72,13 @@ it('asks again, and does not know how old things are, when a forced membership r
   const applied = { index: 3, lineage: 0, onAsk: () => {} };
   const { reads, asked } = readsAt(applied);
   await reads.barrier();
-  expect(reads.stalenessMs()).toBeDefined();
   applied.onAsk = () => {
     if (asked.count === 2) applied.lineage = 9;
   };
-  const reading = reads.barrier();
-  await reading;
+  await reads.barrier();
   expect(asked.count).toBe(3);
+  // This begins confirmations of its own, so it comes after the counting.
+  expect(reads.stalenessMs()).toBeDefined();
   applied.lineage = 10;
   expect(reads.stalenessMs()).toBeUndefined();
   reads.close();
