@@ -1,4 +1,4 @@
-/** A map that evicts the key that was set longest ago. */
+/** A map that evicts the key that was set longest ago, for the caches of logins and tokens in src/server/access. */
 
 export class BoundedMap<Key, Value> extends Map<Key, Value> {
   readonly #sizeMax: number;
