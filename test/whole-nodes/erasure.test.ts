@@ -42,7 +42,9 @@ async function ownersOf(world: World, database: string) {
 it('leaves nothing in regions, on a fallback node, in hints, or on a node that was away', () =>
   withPerson(seeds.fourNodesInRegions, async (world, person) => {
     const { cluster, time } = world;
-    await person.createDatabases(leaderless);
+    // Whichever node is away owns the private database, so that a write to it leaves a hint.
+    const onAllNodes = { ...leaderless, n: 4 };
+    await person.createDatabases(onAllNodes);
     await Operator.of(world).untilCalm();
     const owners = await ownersOf(world, person.databases[3]!);
     const fallback = cluster.members.find((host) => !owners.includes(host))!;

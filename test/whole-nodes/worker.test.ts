@@ -37,7 +37,7 @@ async function createBoard(world: World, name: string, documents = 0): Promise<s
 
 async function positionIds(world: World): Promise<string[]> {
   const { json } = await world.insist('admin', 'GET /_templates/_local_docs');
-  return json.rows.map(({ id }: { id: string }) => id);
+  return json.rows.flatMap(({ id }: { id: string }) => (id.startsWith('_local/worker/') ? id : []));
 }
 
 /** Each request goes to another node, as behind a load balancer. */
