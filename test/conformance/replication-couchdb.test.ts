@@ -102,8 +102,10 @@ describe('a running replication', () => {
     await ok(here.url, 'POST', `/${source}/_bulk_docs`, { docs: [{ _id: 'a' }, { _id: 'b' }] });
     const request = { source, target: addressOf(target), continuous: true, checkpoint_interval: 100 };
     await ok(here.url, 'POST', '/_replicate', request);
-    const checkpoints = async () => (await ok(here.url, 'GET', `/${target}/_local_docs`)).rows.length;
-    await eventually(async () => (await checkpoints()) === 1, 'a checkpoint is written');
+    const ids = async () =>
+      (await ok(here.url, 'GET', `/${target}/_local_docs`)).rows.map(({ id }: { id: string }) => id);
+    const isCheckpoint = (id: string) => !id.endsWith('-anchor');
+    await eventually(async () => (await ids()).some(isCheckpoint), 'a checkpoint is written');
     await ok(here.url, 'DELETE', `/${target}`);
     await ok(here.url, 'PUT', `/${target}?strategy=multi-leader`);
     await ok(here.url, 'PUT', `/${source}/c`, {});
