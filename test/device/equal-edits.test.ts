@@ -1,8 +1,9 @@
 /** Edits that equal another edit, or an earlier value, must stay like any other, and equal sides must bother nobody. */
 
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { deriveRevisionId, type RevisionId } from '../../src/core/document/graph/revision.ts';
 import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
+import type { Database } from '../../src/storage/database/database.ts';
 import { collect } from '../client/scene.ts';
 import { LoneNode } from './lone-node.ts';
 import { pullsOnly, strategies } from './ruled-world.ts';
@@ -198,21 +199,54 @@ it('shows no conflict between equal sides of other people, and an edit follows b
   expect(await values()).toEqual([2]);
 });
 
+const refusingRules = { _id: '_design/rules', validate_doc_update: `function () { throw { forbidden: 'No.' }; }` };
+
+function pushMerge(world: LoneNode, content: object) {
+  const parents = ['2-b', '2-a'] as RevisionId[];
+  const body = Buffer.from(JSON.stringify(content));
+  const rev = deriveRevisionId({ parents, body, deleted: false, attachmentDigests: [] }, sha256Digest128);
+  const docs = [{ _id: 'job', ...content, _revisions: { start: 3, ids: [rev.slice(2), 'b', 'o'] } }];
+  return world.post('/notes/_bulk_docs', { new_edits: false, docs, device: { merges: { [rev]: { parents } } } });
+}
+
 it.each([
   [1, [1]],
   [2, [1, 1]],
 ])('takes a join of equal sides unasked only with their content: %i', async (n, left) => {
   const { values, world } = await withUnjoinedSides();
-  await world.post('/notes', {
-    _id: '_design/rules',
-    validate_doc_update: `function () { throw { forbidden: 'No.' }; }`,
-  });
-  const parents = ['2-b', '2-a'] as RevisionId[];
-  const body = Buffer.from(JSON.stringify({ n }));
-  const rev = deriveRevisionId({ parents, body, deleted: false, attachmentDigests: [] }, sha256Digest128);
-  const docs = [{ _id: 'job', n, _revisions: { start: 3, ids: [rev.slice(2), 'b', 'o'] } }];
-  await world.post('/notes/_bulk_docs', { new_edits: false, docs, device: { merges: { [rev]: { parents } } } });
+  await world.post('/notes', refusingRules);
+  await pushMerge(world, { n });
   expect(await values()).toEqual(left);
+});
+
+it('takes a join that arrives together with the first function', async () => {
+  const { values, world } = await withUnjoinedSides();
+  const ruled = world.post('/notes/_bulk_docs', { new_edits: false, docs: [{ ...refusingRules, _rev: '1-a' }] });
+  expect(await Promise.all([ruled, pushMerge(world, { n: 1 })])).toEqual([[], []]);
+  expect(await values()).toEqual([1]);
+});
+
+it('takes a merge whose function is deleted while it judges', async () => {
+  const { values, world } = await openNotes();
+  const docs = [
+    { _id: 'job', _rev: '1-o' },
+    { _id: 'job', m: 1, _revisions: { start: 2, ids: ['a', 'o'] } },
+    { _id: 'job', n: 2, _revisions: { start: 2, ids: ['b', 'o'] } },
+  ];
+  await world.post('/notes/_bulk_docs', { new_edits: false, docs });
+  await world.validateBy('');
+  const { validator } = (world.node.databases.get('notes') as unknown as Database).admission;
+  await expect.poll(() => validator.functions).toBeDefined();
+  const ask = validator.ask.bind(validator);
+  const asked = vi.spyOn(validator, 'ask').mockImplementationOnce(async (...question) => {
+    const rules = world.client.database('notes');
+    await rules.remove((await rules.get('_design/rules'))!);
+    await expect.poll(() => validator.functions).toBeUndefined();
+    return ask(...question);
+  });
+  expect(await pushMerge(world, { m: 1, n: 2 })).toEqual([]);
+  expect(asked).toHaveBeenCalled();
+  expect(await values()).toEqual([2]);
 });
 
 it('deletes only the side that a program names, if that is not the shown one', async () => {

@@ -21,8 +21,7 @@ import {
   pushedAncestorsOf,
 } from '../../../core/document/merge/pushed-revision.ts';
 import { hasSameContent } from '../../../core/document/same-content.ts';
-import { failure, TercetError, toUnknownOutcomeError } from '../../../core/errors/errors.ts';
-import { type Tenant, yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
+import { failure, type TercetError, toUnknownOutcomeError } from '../../../core/errors/errors.ts';
 import { isDamagedDataError } from '../../store/damaged-values.ts';
 import { documentHistoryInWriteBatch } from '../conflicts/batch-field-versions.ts';
 import { scheduleHistoryJob } from '../conflicts/history-jobs.ts';
@@ -35,6 +34,7 @@ import { isDesignDocId, type WriteBatch } from '../writing/write-batch.ts';
 import { isEndOfSide } from './ends-of-sides.ts';
 import { judgePushedRevision, withCheckedFieldVersions } from './pushed-revision-validation.ts';
 import { validationInputForReplicatedWrite } from './validation-input.ts';
+import type { WriteReview } from './write-validator.ts';
 
 type Reviewed = ReplicatedRevision | TercetError;
 
@@ -45,19 +45,21 @@ const leavesMax = 32;
 const outlinesMax = 32;
 
 interface ReviewedWritePath {
-  readonly write: (revisions: readonly ReplicatedRevision[]) => Promise<EditOutcome[]>;
-  readonly whenCommitted: (ids: readonly string[]) => Promise<void> | undefined;
+  readonly write: (
+    revisions: readonly ReplicatedRevision[],
+    review?: WriteReview<ReplicatedRevision>,
+  ) => Promise<EditOutcome[]>;
+  /** Ends when the design documents that are being written are in force. */
+  readonly whenDesignsCommitted: () => Promise<void> | undefined;
 }
 
 export class ReplicatedWriteReviewer {
   readonly #database: Database;
   readonly #path: ReviewedWritePath;
-  readonly #tenant: Tenant;
 
   constructor(database: Database, path: ReviewedWritePath) {
     this.#database = database;
     this.#path = path;
-    this.#tenant = `database:${database.name}`;
   }
 
   /** Returns outcomes in the order of the revisions. */
@@ -65,6 +67,10 @@ export class ReplicatedWriteReviewer {
     // A plain revision needs a review only for an outline of its parent.
     const mayHaveOutline = ({ path }: ReplicatedRevision) => path.ids.length > 1 && this.#database.keepsFieldVersions;
     if (!revisions.some((each) => mayBeMerge(each) || mayHaveOutline(each))) return this.#path.write(revisions);
+    const designs = this.#path.whenDesignsCommitted();
+    if (designs !== undefined) await designs;
+    // Functions may still come before the revisions are written.
+    if (!this.#database.hasValidation) return this.#path.write(revisions, this.#review);
     const outcomes = new Map<ReplicatedRevision, EditOutcome>();
     const isWritten = (revision: ReplicatedRevision) => outcomes.get(revision)?.kind === 'written';
     try {
@@ -82,23 +88,12 @@ export class ReplicatedWriteReviewer {
   }
 
   async #writeRound(round: readonly ReplicatedRevision[], outcomes: Map<ReplicatedRevision, EditOutcome>) {
-    await this.#path.whenCommitted(round.map(({ id }) => id));
-    const passed = new Map<ReplicatedRevision, ReplicatedRevision>();
-    for (const arrival of round) {
-      const reviewed = await this.#review(arrival);
-      if (reviewed instanceof TercetError) {
-        outcomes.set(arrival, { kind: 'failed', id: arrival.id, error: reviewed });
-        this.#database.admission.validator.recordRefusal(arrival, reviewed);
-      } else passed.set(arrival, reviewed);
-      await yieldIfTimeSliceOver(this.#tenant);
-    }
-    const written = passed.size === 0 ? [] : await this.#path.write([...passed.values()]);
-    for (const [at, arrival] of [...passed.keys()].entries()) outcomes.set(arrival, written[at]!);
+    const written = await this.#path.write(round, this.#review);
+    for (const [at, arrival] of round.entries()) outcomes.set(arrival, written[at]!);
   }
 
-  async #review(arrival: ReplicatedRevision): Promise<Reviewed> {
-    const { functions } = this.#database.admission.validator;
-    if (functions === undefined || arrival.author === undefined || isDesignDocId(arrival.id)) return arrival;
+  readonly #review: WriteReview<ReplicatedRevision> = async (arrival, functions) => {
+    if (arrival.author === undefined || isDesignDocId(arrival.id)) return arrival;
     try {
       return await this.#database.preview((batch) => {
         const head = batch.head(arrival.id);
@@ -112,7 +107,7 @@ export class ReplicatedWriteReviewer {
       if (!isMergeBudgetError(error) && !isDamagedDataError(error)) throw error;
       return withCheckedFieldVersions(arrival, undefined);
     }
-  }
+  };
 
   /** A derived tombstone, and the parents that come with a known revision, end sides without any content for a function to judge. */
   async #reviewEnding(

@@ -20,7 +20,7 @@ import { insertWithGuardedTombstones } from './ends-of-sides.ts';
 import { ReplicatedWriteReviewer } from './replicated-write-reviewer.ts';
 import { StorageQuota, type StorageQuotaReservation } from './storage-quota.ts';
 import { validationInputForEdit, validationInputForReplicatedWrite } from './validation-input.ts';
-import { WriteValidator } from './write-validator.ts';
+import { type WriteReview, WriteValidator } from './write-validator.ts';
 
 export class WriteAdmissionControl {
   readonly validator: WriteValidator;
@@ -101,17 +101,21 @@ export class WriteAdmissionControl {
 
   #insertReviewed(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
     const database = this.#database;
-    const needsReview =
-      database.hasValidation && database.resolver() !== 'last-write-wins' && revisions.some(({ author }) => author);
+    const needsReview = database.resolver() !== 'last-write-wins' && revisions.some(({ author }) => author);
     if (!needsReview) return this.#insertValidated(revisions, options);
     return new ReplicatedWriteReviewer(database, {
-      write: (reviewed) => this.#insertValidated(reviewed, options),
-      whenCommitted: (ids) => this.#writePath.whenCommitted?.(ids),
+      write: (round, review) => this.#insertValidated(round, options, review),
+      whenDesignsCommitted: () => this.#writePath.whenCommitted?.([]),
     }).write(revisions);
   }
 
-  #insertValidated(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
+  #insertValidated(
+    revisions: readonly ReplicatedRevision[],
+    options: DatabaseWriteOptions,
+    review?: WriteReview<ReplicatedRevision>,
+  ): Promise<EditOutcome[]> {
     return this.validator.write(revisions, {
+      review,
       buildInput: validationInputForReplicatedWrite,
       write: (validated) =>
         this.#withinQuota(validated, options, (fitting) => this.#writePath.insert(fitting, options)),

@@ -23,7 +23,7 @@
  */
 
 import { type DocumentRenderOptions, renderDocument } from '../../../core/document/document.ts';
-import { failure, type TercetError, toUnknownOutcomeError } from '../../../core/errors/errors.ts';
+import { failure, TercetError, toUnknownOutcomeError } from '../../../core/errors/errors.ts';
 import { BoundedMap } from '../../../core/runtime/bounded-map.ts';
 import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
@@ -81,12 +81,18 @@ export interface ValidatedWritePath<Write> {
   readonly write: (writes: readonly Write[]) => Promise<EditOutcome[]>;
   /** See DatabaseWritePath.whenCommitted. */
   readonly whenCommitted: (ids: readonly string[]) => Promise<void> | undefined;
+  readonly review?: WriteReview<Write> | undefined;
 }
+
+/** Gives the write as the functions shall see it, or its refusal. It is asked again when other functions have come into force. */
+export type WriteReview<Write> = (write: Write, functions: ValidationFunctions) => Promise<Write | TercetError>;
 
 export interface WriteWithIndex<Write> {
   readonly write: Write;
   readonly index: number;
 }
+
+type Refuse<Write> = (refused: WriteWithIndex<Write>, error: TercetError) => void;
 
 export class WriteValidator {
   readonly #context: ServerDatabaseContext;
@@ -157,6 +163,10 @@ export class WriteValidator {
       if (count % sortedAtOnce === 0) await yieldIfTimeSliceOver(`database:${this.#context.name}`);
     }
     const outcomes: EditOutcome[] = new Array(count);
+    const refuse: Refuse<Write> = ({ index, write }, error) => {
+      outcomes[index] = { kind: 'failed', id: write.id, error };
+      this.recordRefusal(write, error);
+    };
     let isBegun = false;
     // No function validates copies from other nodes. Their functions come first, or this replica would merge what those keep apart.
     const areCopies = designs.length > 0 && others.every(({ write }) => write.author === undefined);
@@ -166,9 +176,9 @@ export class WriteValidator {
         for (let isAgain = false; left.length > 0; isAgain = true) {
           // Only functions need to know what a write replaces, so without them it does not wait for earlier writes.
           if (isAgain || this.functions !== undefined) await path.whenCommitted(left.map(({ write }) => write.id));
-          const validated = await this.#validate(left, path, outcomes, (write, error) =>
-            this.recordRefusal(write, error),
-          );
+          const { functions } = this;
+          const reviewed = functions && path.review ? await this.#review(left, functions, path.review, refuse) : left;
+          const validated = await this.#validate(reviewed, functions, path.buildInput, refuse);
           const written = validated.length === 0 ? [] : await path.write(validated.map(({ write }) => write));
           isBegun ||= written.some(({ kind }) => kind === 'written');
           for (const [at, { index }] of validated.entries()) outcomes[index] = written[at]!;
@@ -192,13 +202,17 @@ export class WriteValidator {
     buildInput: ValidatedWritePath<Write>['buildInput'],
   ): Promise<{
     readonly validated: readonly Write[];
-    readonly refusal: Extract<EditOutcome, { kind: 'failed' }> | undefined;
+    readonly refusal: { readonly id: string; readonly error: TercetError } | undefined;
   }> {
-    const outcomes: EditOutcome[] = [];
+    let refusal: { readonly id: string; readonly error: TercetError } | undefined;
+    const refuse: Refuse<Write> = ({ write }, error) => {
+      refusal ??= { id: write.id, error };
+    };
     const validated = [...writes];
     const indexed = writes.map((write, index) => ({ write, index }));
-    for (const { index, write } of await this.#validate(indexed, { buildInput }, outcomes)) validated[index] = write;
-    return { validated, refusal: outcomes.find((outcome) => outcome?.kind === 'failed') };
+    for (const { index, write } of await this.#validate(indexed, this.functions, buildInput, refuse))
+      validated[index] = write;
+    return { validated, refusal };
   }
 
   /**
@@ -228,14 +242,29 @@ export class WriteValidator {
     this.#recentAuthors.set(author.name, author);
   }
 
-  /** Returns the writes that pass, with the functions that passed them. The others get an error as their outcome. */
+  async #review<Write>(
+    writes: readonly WriteWithIndex<Write>[],
+    functions: ValidationFunctions,
+    review: WriteReview<Write>,
+    refuse: Refuse<Write>,
+  ): Promise<WriteWithIndex<Write>[]> {
+    const passed: WriteWithIndex<Write>[] = [];
+    for (const one of writes) {
+      const write = await review(one.write, functions);
+      if (write instanceof TercetError) refuse(one, write);
+      else passed.push({ ...one, write });
+      await yieldIfTimeSliceOver(`database:${this.#context.name}`);
+    }
+    return passed;
+  }
+
+  /** Returns the writes that pass, with the functions that passed them. */
   async #validate<Write extends AnyWrite>(
     writes: readonly WriteWithIndex<Write>[],
-    { buildInput }: Pick<ValidatedWritePath<Write>, 'buildInput'>,
-    outcomes: EditOutcome[],
-    onRefusal?: (write: Write, error: TercetError) => void,
+    functions: ValidationFunctions | undefined,
+    buildInput: ValidatedWritePath<Write>['buildInput'],
+    refuse: Refuse<Write>,
   ): Promise<WriteWithIndex<Write>[]> {
-    const { functions } = this;
     if (functions === undefined) return [...writes];
     this.#rememberRoles(writes[0]?.write.author);
     const passed: WriteWithIndex<Write>[] = [];
@@ -268,10 +297,7 @@ export class WriteValidator {
       for (const [at, one] of submitted.entries()) {
         const error = refusals[at];
         if (error === undefined) passed.push({ ...one, write: { ...one.write, passed: functions } });
-        else {
-          outcomes[one.index] = { kind: 'failed', id: one.write.id, error };
-          onRefusal?.(one.write, error);
-        }
+        else refuse(one, error);
       }
     }
     // A revision may keep an attachment that an earlier one of the same request brings.
