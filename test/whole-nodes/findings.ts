@@ -30,6 +30,8 @@ export const findings: Readonly<Record<string, string>> = {
     '61091 keep-writing:5154+5375 device:4187+4012 backup:350+1869 resolve-conflict:6047+2181 overwrite:423+3995',
   'an edit that a device sends again to a node with a fast clock wins against the edit that was made from it':
     '657583530 cut:8518+3788 sweep:8402+7768 edit-together:6982+3479 cut:6521+68',
+  'a running backup fails for good after all nodes were replaced between two points':
+    '249946479 capture:185+1326 restore-over-new:5069+380 replace-node:291+1067 replace-node:4014+39 replace-node:7640+3160',
   'a crash after the creation of a database loses its rule for conflicts': '26 rebuild:33+0',
   'a node logs a defect when a checkpoint of a peer meets a database that a snapshot replaces':
     '214 transact:6012+942 edit-together:650+0 rebuild:214+0 check:3119+20 pass-days:2406+141 read:9530+357 write:3575+22 invite:9060+0 keep-points:8031+297 pass-days:8094+31 delete:5344+272 poll-feed:8050+292 fill-quota:7245+2 write:1006+1062 remove-person:9907+326 damage-links:2294+46 attach:868+5 delete:9027+1 hand-over:3618+34 read:7122+220 edit-together:5166+45 keep-writing:4823+20 tick-task:5933+203 edit-together:4778+479 backup:7830+3 write:8860+1 follow-template:3601+49 compact:401+1837 check:5847+87 slow-node:7499+6 query:2962+1 check:4266+0 follow-template:7249+2 edit-together:7376+5 fail-bucket:4225+108 damage-links:8037+442 clear-list:301+899 backup:4447+1853 remove-person:8237+156 attach:2385+4 lose-disk:7084+363 attach:3040+3 read:9129+857 device:7826+357 transact:6218+26',

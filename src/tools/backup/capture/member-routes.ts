@@ -23,15 +23,15 @@ export class MemberRoutes {
     this.#urls = new Map(Object.entries(members));
   }
 
-  /** The members that keep documents. Empty when no node has told them. */
-  async members(): Promise<readonly string[]> {
-    if (this.#urls.size === 0) {
-      const { nodes } = await fetchClusterMembers(this.#seed).catch((error: unknown) =>
-        error instanceof NodeAdminRequestError ? { nodes: [] } : Promise.reject(error),
-      );
-      for (const { kind, name, url } of nodes) if (kind !== 'witness') this.#urls.set(name, url);
-    }
-    return [...this.#urls.keys()];
+  /** The members that keep documents: the known ones, and then those that `--url` names, because all may have been replaced. */
+  async *members(): AsyncGenerator<string> {
+    yield* [...this.#urls.keys()];
+    const { nodes } = await fetchClusterMembers(this.#seed).catch((error: unknown) =>
+      error instanceof NodeAdminRequestError ? { nodes: [] } : Promise.reject(error),
+    );
+    const unknown = nodes.filter(({ kind, name }) => kind !== 'witness' && !this.#urls.has(name));
+    for (const { name, url } of unknown) this.#urls.set(name, url);
+    yield* unknown.map(({ name }) => name);
   }
 
   /** @param member undefined: the node at `--url` @throws NodeAdminRequestError of the first way, when all have failed */

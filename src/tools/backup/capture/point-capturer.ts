@@ -88,8 +88,10 @@ class ClusterPointCapturer implements PointCapturer {
       }
     };
     let found = await attempt(first, true);
-    for (const member of found === undefined ? await this.#routes.members() : [])
-      if (member !== first.member) found ??= await attempt(new MemberSession(this.#routes, member, 'all'), true);
+    for await (const member of found === undefined ? this.#routes.members() : []) {
+      if (member !== first.member) found = await attempt(new MemberSession(this.#routes, member, 'all'), true);
+      if (found !== undefined) break;
+    }
     for (const main of unconfirmed) found ??= await attempt(main, false);
     if (found === undefined) throw new NodeAdminRequestError([...failures].join(' '));
     return found;
