@@ -281,6 +281,26 @@ const bothWays = [
   [1, 0],
 ] as const;
 
+it('keeps the edit that was made from a retried one, which a second node has merged', async () => {
+  const replicas = new Replicas();
+  await replicas.open(3, false);
+  await play(replicas, []);
+  const write = async (at: number, number: number, idempotencyKey?: string) => {
+    replicas.nowMs += 1_000;
+    const edit = documentEdit('plan', { number }, leavesOf(replicas.node(at))[0]!.revision);
+    await replicas.node(at).edit([{ ...edit, idempotencyKey }]);
+    return leavesOf(replicas.node(at))[0]!.revision;
+  };
+  await write(2, 1);
+  const first = await write(0, 2, 'retried');
+  await write(0, 3);
+  expect(await write(1, 2, 'retried')).toBe(first);
+  await replicas.copy([[2, 1]]);
+  await replicas.meet(() => replicas.copy(bothWays));
+  const left = sidesOf(leavesOf(replicas.node(0))).map(numberOf);
+  knownDefect(() => expect(left).toEqual([3]));
+});
+
 describe('a deletion during a merge', () => {
   /** Each of three nodes makes an edit. The first two can then merge theirs with the latest one, into merges of equal content. */
   async function afterThreeEdits() {
