@@ -241,6 +241,8 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   const content = { openRecovery: singleLeader.openRecovery, region: () => region.id(), keepsDropped };
   await region.open(parts.add(await openClusterRaftLog(cluster, clusterLog, { ...clusterContext, ...content })));
   parts.add(releases);
+  const hasOlderPeer = () => peerNames().some((peer) => releases.runsAtLeast(peer, '0.6.0') === false);
+  databases.mergeLikeOlderPeersWhile(hasOlderPeer);
   parts.add(bucket);
 
   // Copying and repair between replicas.
@@ -383,7 +385,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
     leader: (database) =>
       (databases.replication(database).region === undefined ? cluster.status() : region.regionStatus()).leader,
     isLeaving: () => departures.isLeaving() || cluster.removal() !== undefined,
-    mayStampEditors: () => peerNames().every((peer) => releases.runsAtLeast(peer, '0.6.0') !== false),
+    mayStampEditors: () => !hasOlderPeer(),
     request: transport.request,
     onDefect: (error) => log.error({ err: error }, 'a defect in live editing'),
   });

@@ -188,10 +188,12 @@ export class MergingReplica {
     if (this.#merges)
       return rules.mergeConflictingLeaves({ rule: 'merge', leaves, history: this.#history, joinsAllSides });
     if (rule === 'merge') return { kind: 'kept' };
-    if (joinsAllSides) return mergeByLastWriteWins(leaves, digest);
+    const { graph } = this.#document;
+    if (joinsAllSides) return mergeByLastWriteWins(leaves, digest, graph);
     return resolveByLastWriteWins(
       leaves.filter((leaf) => !leaf.deleted || rules.deletesDocument(leaf)),
       digest,
+      graph,
     );
   }
 

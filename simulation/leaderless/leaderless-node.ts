@@ -414,7 +414,7 @@ export class LeaderlessNode {
     const resolution =
       resolver === 'merge'
         ? mergeConflictingLeaves({ rule: resolver, leaves: known, history, joinsAllSides: true })
-        : mergeByLastWriteWins(known, digest128);
+        : mergeByLastWriteWins(known, digest128, graph);
     if (resolution.kind !== 'merged') return undefined;
     const { deleted, parents, revision, stamp, body } = resolution.revision;
     if (findRevisionGraphNode(graph, revision) !== undefined) return undefined;

@@ -60,7 +60,7 @@ export function resolvingRevisions(
   const told = canary.resolvesByArrival === true ? inOrderOfArrival(document, leaves) : leaves;
   const resolution =
     rule === 'last-write-wins'
-      ? resolveByLastWriteWins(told, digest128)
+      ? resolveByLastWriteWins(told, digest128, document.graph)
       : mergeConflictingLeaves({ rule: mergeRuleOfResolver(rule), leaves: told, history: historyOf(document, fields) });
   const { graph } = document;
   if (resolution.kind === 'ended')

@@ -10,7 +10,6 @@ import { encodeRevisionDelta } from '../../src/core/sync/revision-delta.ts';
 import { parseRevisionHistory, removedSyncedDocument } from '../../src/core/sync/synced-document.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import type { DeviceDocumentEntry, DeviceWriteContext } from '../../src/sdk/device/core/document-entry.ts';
-import { EditAges } from '../../src/sdk/device/core/edit-age.ts';
 import { canonicalDocumentBodyOf } from '../../src/sdk/device/core/edits.ts';
 import { applyOwnEdit } from '../../src/sdk/device/core/own-edits.ts';
 import { applyPulledDocument } from '../../src/sdk/device/core/pulled-documents.ts';
@@ -86,8 +85,7 @@ describe('two people who edit, delete, push and pull at random', () => {
         const entry = entries[who]!;
         const replica = { options: {}, pages: { facts: {}, entry: () => entry }, writeContext: () => context };
         const push = async (name: string, offers: readonly DocumentPushOffer[]) => {
-          const link = { replica, nodes: { editAges: new EditAges() } } as unknown as DeviceSyncContext;
-          const body = await buildPushRequestBody(link, offers, false);
+          const body = await buildPushRequestBody({ replica } as unknown as DeviceSyncContext, offers, false);
           const { json } = await ask(`POST /${name}/_bulk_docs`, await new Response(body).text());
           await replicaOf(name).readable(id);
           return json;

@@ -53,6 +53,8 @@ export interface ServerDatabaseContext {
   readonly userFinder?: (() => UserFinder | undefined) | undefined;
   /** Whether the replica is getting the documents of the others, so that it may lack a design document that they all have. */
   readonly isBootstrapping?: (database: string) => boolean;
+  /** Whether another node is known to run a release before 0.6.0. */
+  readonly hasOlderPeer?: () => boolean;
   /** Absent: the database may have any size. */
   readonly sizes?: StorageQuotaRules | undefined;
   /** Absent: no client writes to the database. */

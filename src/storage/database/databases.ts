@@ -141,6 +141,8 @@ export class Databases {
   readonly #inherited = (name: string): DatabaseTemplateValidationFunction => this.#inheritedBy?.(name);
   #bootstraps: ((name: string) => boolean) | undefined;
   readonly #isBootstrapping = (name: string): boolean => this.#bootstraps?.(name) === true;
+  #olderPeerTest: (() => boolean) | undefined;
+  readonly #hasOlderPeer = (): boolean => this.#olderPeerTest?.() === true;
   #closed = false;
   #isExchanging = false;
 
@@ -187,6 +189,11 @@ export class Databases {
   /** Tells databases when they may lack a validation function that other replicas have. The node calls this before {@link open}. */
   holdMergesWhile(isBootstrapping: (name: string) => boolean): void {
     this.#bootstraps = isBootstrapping;
+  }
+
+  /** Nodes that merge the same sides differently would go on merging each other's merges. */
+  mergeLikeOlderPeersWhile(hasOlderPeer: () => boolean): void {
+    this.#olderPeerTest = hasOlderPeer;
   }
 
   /** Begins the merges that have waited for a template, a bootstrap or the leadership of this node. */
@@ -460,6 +467,7 @@ export class Databases {
       inherited: this.#inherited,
       userFinder: this.#userFinder,
       isBootstrapping: this.#isBootstrapping,
+      hasOlderPeer: this.#hasOlderPeer,
       sizes: this.#sizes,
       refusals: this.refusals,
       node,

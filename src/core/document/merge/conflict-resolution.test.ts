@@ -31,7 +31,7 @@ function resolveIn(
   graph: RevisionGraph,
   contentOf: (revision: RevisionId) => RevisionBodyAndAttachments | undefined,
 ) {
-  if (rule === 'last-write-wins') return mergeByLastWriteWins(leaves, sha256Digest128);
+  if (rule === 'last-write-wins') return mergeByLastWriteWins(leaves, sha256Digest128, graph);
   const history = { graph, contentOf, fieldVersionsOf: () => undefined, digest: sha256Digest128 };
   return mergeConflictingLeaves({ rule: mergeRuleOfResolver(rule), leaves, history, joinsAllSides: true });
 }

@@ -11,17 +11,20 @@
  * 1. An edit is later than the revisions that it was made from. The nodes that stamp it see to that.
  * 2. A merge has the stamp of the edit whose content it has, so it wins and loses as that edit would.
  * 3. The order of two edits never depends on the ids of revisions, because those of merges depend on who merged first.
+ * 4. A merge loses once an edit has been made from its content (carried-edits.ts). That matters only where 1 fails: a retry gives
+ *    an edit a later time at a second node, which may not know of the edits that were made from it at the first.
  *
- * So the outcome is a maximum, and it is the same in whatever order and grouping replicas meet the edits.
+ * So without such a retry the outcome is a maximum, and it is the same in whatever order and grouping replicas meet the edits.
  *
  * A deletion takes part like an edit, unless it only ends one side of a conflict: see `deletes` in hlc-stamp.ts.
  */
 
-import { assert } from '../../errors/errors.ts';
 import type { DigestFunction } from '../graph/revision.ts';
+import type { RevisionGraph } from '../graph/revision-graph.ts';
 import { compareLeavesByWinnerRule } from '../graph/winner.ts';
 import { compareHlcStamps, type HlcStamp, parseHlcStampAuthor } from '../hlc-stamp.ts';
 import { hasSameContent } from '../same-content.ts';
+import { createReplacedEditTest, digestNamingEditOf, generationOfCarriedEdit } from './carried-edits.ts';
 import {
   type ConflictResolution,
   createMergeRevision,
@@ -29,45 +32,99 @@ import {
   type ResolvableLeaf,
 } from './conflict-resolution.ts';
 
+type TimedLeaf = ResolvableLeaf & { readonly stamp: HlcStamp };
+
+/** The leaves that a merge joins, best first, the one whose content it takes, and its stamp. */
+interface MergePlan {
+  readonly kind: 'planned';
+  readonly sides: readonly ResolvableLeaf[];
+  readonly winner: ResolvableLeaf;
+  readonly stamp: HlcStamp | undefined;
+}
+
 /**
  * Reads contents only of the latest leaf, of leaves with equal stamps, and of sides that stay in conflict.
  * @param leaves live leaves and tombstones, in any order
+ * @param graph undefined while a node before 0.6.0 merges too. It knows no invariant 4, and all nodes must make the same merge
  */
-export function mergeByLastWriteWins(leaves: readonly ResolvableLeaf[], digest: DigestFunction): LeafMergeResult {
-  const ordered = leaves.toSorted(compareLeavesByWinnerRule);
-  const timed = ordered.filter(hasTime);
-  const [latest] = timed.toSorted((a, b) => compareHlcStamps(b.stamp, a.stamp) || compareContents(b, a));
-  // Tombstones that lost stay leaves. They are older than the merge, so they will lose again.
-  const rivals = timed.filter((leaf) => !leaf.deleted || leaf === latest);
-  if (latest && rivals.length > 1) return createMergeRevision(rivals, latest, latest.stamp, digest);
-  const live = ordered.filter(({ deleted }) => !deleted);
-  const [best, ...others] = live;
-  if (!best || others.length === 0) return { kind: 'settled' };
-  // Sides that say the same need no order. Their merge has no time, because the time of one of them is not known.
-  return others.every((side) => hasSameContent(side, best))
-    ? createMergeRevision(live, best, undefined, digest)
-    : { kind: 'kept' };
+export function mergeByLastWriteWins(
+  leaves: readonly ResolvableLeaf[],
+  digest: DigestFunction,
+  graph: RevisionGraph | undefined,
+): LeafMergeResult {
+  const plan = planMerge(leaves, digest, graph);
+  return plan.kind === 'planned' ? createMerge(plan, digest, graph) : plan;
 }
 
 /**
  * Like {@link mergeByLastWriteWins}, but makes no merge that would only repeat its best side. Otherwise nodes that receive each other's
  * merges could go on merging for ever; see conflict-resolution.ts.
  */
-export function resolveByLastWriteWins(leaves: readonly ResolvableLeaf[], digest: DigestFunction): ConflictResolution {
-  const resolution = mergeByLastWriteWins(leaves, digest);
-  if (resolution.kind !== 'merged') return resolution;
-  const parents = new Set(resolution.revision.parents);
-  const sides = leaves.filter(({ revision }) => parents.has(revision)).sort(compareLeavesByWinnerRule);
+export function resolveByLastWriteWins(
+  leaves: readonly ResolvableLeaf[],
+  digest: DigestFunction,
+  graph: RevisionGraph | undefined,
+): ConflictResolution {
+  const plan = planMerge(leaves, digest, graph);
+  if (plan.kind !== 'planned') return plan;
+  const { sides, stamp, winner } = plan;
   const [best, ...others] = sides;
-  assert(best, 'the parents of a merge are leaves');
-  // The best side then is the latest edit, so its types of attachments count, and the comparison may ignore the others.
-  const isRepeated = resolution.revision.stamp === (hasTime(best) ? best.stamp : undefined);
-  return isRepeated && others.every((side) => compareContents(side, best) === 0)
+  // The types of the winner's attachments count, so the comparison may ignore those of the others.
+  const isRepeated = best === winner && (stamp !== undefined || !hasTime(winner));
+  return isRepeated && others.every((side) => compareContents(side, winner) === 0)
     ? { kind: 'ended', revisions: others.map(({ revision }) => revision) }
-    : resolution;
+    : createMerge(plan, digest, graph);
 }
 
-function hasTime(leaf: ResolvableLeaf): leaf is ResolvableLeaf & { readonly stamp: HlcStamp } {
+function planMerge(
+  leaves: readonly ResolvableLeaf[],
+  digest: DigestFunction,
+  graph: RevisionGraph | undefined,
+): MergePlan | { readonly kind: 'settled' | 'kept' } {
+  const ordered = leaves.toSorted(compareLeavesByWinnerRule);
+  const timed = ordered.filter(hasTime);
+  const ranked = timed.toSorted((a, b) => compareEdits(b, a));
+  const winnerRank = graph && ranked.length > 1 ? rankOfLatestUnreplaced(ranked, graph, digest) : 0;
+  const winner = ranked[winnerRank];
+  // Tombstones that are older than the merge stay leaves, because they will lose again.
+  const notOlder = new Set(ranked.slice(0, winnerRank + 1));
+  const rivals = timed.filter((leaf) => !leaf.deleted || notOlder.has(leaf));
+  if (winner && rivals.length > 1) return { kind: 'planned', sides: rivals, winner, stamp: winner.stamp };
+  const live = ordered.filter(({ deleted }) => !deleted);
+  const [best, ...others] = live;
+  if (!best || others.length === 0) return { kind: 'settled' };
+  // Sides that say the same need no order. Their merge has no time, because the time of one of them is not known.
+  return others.every((side) => hasSameContent(side, best))
+    ? { kind: 'planned', sides: live, winner: best, stamp: undefined }
+    : { kind: 'kept' };
+}
+
+/** Invariant 4. If all have been replaced, the latest one stays. */
+function rankOfLatestUnreplaced(ranked: readonly TimedLeaf[], graph: RevisionGraph, digest: DigestFunction): number {
+  const isReplaced = createReplacedEditTest(graph, new Set(ranked.map(({ revision }) => revision)), digest);
+  const rank = ranked.findIndex(({ revision }) => !isReplaced(revision));
+  return rank === -1 ? 0 : rank;
+}
+
+function createMerge({ sides, stamp, winner }: MergePlan, digest: DigestFunction, graph: RevisionGraph | undefined) {
+  return createMergeRevision(
+    sides,
+    winner,
+    stamp,
+    graph && stamp ? digestNamingEditOf(winner.revision, digest) : digest,
+  );
+}
+
+/** A save that changes nothing has the stamp of its parent. It must still come after it, because it replaces it. */
+function compareEdits(a: TimedLeaf, b: TimedLeaf): number {
+  return (
+    compareHlcStamps(a.stamp, b.stamp) ||
+    compareContents(a, b) ||
+    generationOfCarriedEdit(a.revision) - generationOfCarriedEdit(b.revision)
+  );
+}
+
+function hasTime(leaf: ResolvableLeaf): leaf is TimedLeaf {
   const author = leaf.stamp && parseHlcStampAuthor(leaf.stamp);
   return author !== undefined && !author.isArrivalTime && author.deletes !== 'side';
 }

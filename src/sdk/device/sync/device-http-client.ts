@@ -16,7 +16,6 @@ import { readResponseText } from '../../client/requests/response-lines.ts';
 import { sendWithBearerToken } from '../../client/requests/tokens.ts';
 import { onAbort } from '../../client/requests/waiting.ts';
 import { basicAuthorization, normalizeBaseUrl } from '../../client/requests/wire.ts';
-import { EditAges } from '../core/edit-age.ts';
 import type { Addresses, DeviceOptions } from '../ports/device-types.ts';
 import { ConcurrencyLimiter } from './concurrency-limiter.ts';
 import { crossTabStreamOf } from './cross-tab-notifications.ts';
@@ -56,7 +55,6 @@ export class DeviceHttpClient {
   /** That node, if the first line of the last pull said that it takes deltas in a push. */
   deltasUrl: string | undefined;
   user: string | undefined;
-  readonly editAges = new EditAges();
   readonly pulls = new ConcurrencyLimiter(pullsMax);
   readonly #passwordRetries = new PasswordRetries();
   readonly #positions = new Map<string, () => string | undefined>();

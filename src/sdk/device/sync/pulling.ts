@@ -137,7 +137,6 @@ async function store(
       else if ('instance' in line) {
         if (await progress.batches?.rejects(line, progress.isResumed)) return 'more';
         opening = { ...line, ...fieldRulesFromPull(replica.pages.facts, line, [askedMs, Date.now()]) };
-        if (line.nowMs) nodes.editAges.offsetMs = [line.nowMs - Date.now(), line.nowMs - askedMs];
         progress.reached = 'answer';
         progress.lag = line.lag;
         nodes.deltasUrl = line.deltas ? nodes.url : undefined;

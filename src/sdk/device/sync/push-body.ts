@@ -1,6 +1,7 @@
 /** Encodes the `_bulk_docs` body with which a browser replica (pushing.ts) sends revisions and attachments. */
 
 import { undefinedIfNotFound } from '../../client/client-errors.ts';
+import { editAgeMsOf } from '../core/edit-age.ts';
 import type { DocumentPushOffer, DocumentPushOfferRevision } from '../core/push-offers.ts';
 import { loadAttachmentContent } from './attachment-contents.ts';
 import type { DeviceSyncContext } from './sync-link.ts';
@@ -29,7 +30,7 @@ export async function buildPushRequestBody(
   };
   const documents = rows.flatMap(([id, revision, attached]) => {
     const { attachments = [], body, deleted, delta, keeps, key, marks, parents, path, rev } = revision;
-    const age = link.nodes.editAges.of(revision, nowMs);
+    const age = editAgeMsOf(revision, nowMs);
     if (parents.length > 1)
       note('merges', rev, {
         parents,

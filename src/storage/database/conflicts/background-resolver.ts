@@ -226,7 +226,7 @@ export class BackgroundConflictResolver extends BackgroundTask {
     if (functions !== undefined) return { head, choices };
     const result =
       rule === 'last-write-wins'
-        ? resolveByLastWriteWins(leaves, settings.digest)
+        ? resolveByLastWriteWins(leaves, settings.digest, batch.graphForLastWriteWins(head))
         : mergeIfTiny(documentHistoryInWriteBatch(batch, head, settings.digest), { leaves, rule, needed: [] });
     const hasChanged = result !== undefined && storeConflictResolution(batch, head.id, result, settings);
     if (resolverOfDocument(rule, leaves) === 'text') this.#oweRest(begunMs);
@@ -253,7 +253,7 @@ export class BackgroundConflictResolver extends BackgroundTask {
         if (!isSame && !(merge && isStaleMergeWorthStoring(now, merge))) return false;
         const settings = this.#database.applySettings();
         const lazyLeaves = () => leaves.map((leaf) => withLazyLeafRevisionBody(batch, now, leaf));
-        const result = merge ?? mergeByLastWriteWins(lazyLeaves(), settings.digest);
+        const result = merge ?? mergeByLastWriteWins(lazyLeaves(), settings.digest, batch.graphForLastWriteWins(now));
         return !storeConflictResolution(batch, head.id, result, settings) && isSame;
       });
       if (isUnchanged !== true) return;

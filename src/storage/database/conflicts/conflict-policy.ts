@@ -108,6 +108,10 @@ export class ConflictPolicyChooser {
     return this.#isSingleLeader;
   }
 
+  get hasOlderPeer(): boolean {
+    return this.#context.hasOlderPeer?.() === true;
+  }
+
   /** Stamps make the entries of a single-leader database's log longer, and only its rule needs them. */
   get needsStamps(): boolean {
     return !this.#isSingleLeader || this.chosen !== undefined;

@@ -102,7 +102,7 @@ function resolveInBatch(
     if (batch.cost >= finishingCostMax) return undefined;
     leaves.push(readLeafForConflictResolution(batch, head, side));
   }
-  if (rule !== 'merge') return mergeByLastWriteWins(leaves, digest);
+  if (rule !== 'merge') return mergeByLastWriteWins(leaves, digest, batch.graphForLastWriteWins(head));
   // Texts take too long for a write.
   if (resolverOfDocument(rule, leaves) === 'text') return undefined;
   const costLeft = finishingCostMax - batch.cost;

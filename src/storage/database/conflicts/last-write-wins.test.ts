@@ -15,7 +15,7 @@ import { hlcStampOfDeviceEdit } from '../../../core/document/hlc-stamp.ts';
 import { sha256Digest128 } from '../../../core/runtime/digest.ts';
 import { systemClock } from '../../../core/runtime/system-clock.ts';
 import type { Database } from '../database.ts';
-import type { ReplicatedRevision } from '../model.ts';
+import type { DocumentEdit, ReplicatedRevision } from '../model.ts';
 import { BackgroundConflictResolver } from './background-resolver.ts';
 
 interface ModelEdit {
@@ -37,6 +37,21 @@ function lawfulSides(edits: readonly ModelEdit[]) {
   return { must, oneOf: isReplaced(latest) ? live(timed) : [] };
 }
 
+/**
+ * The edits that may stay where nodes made all of them. A retry has a later time, which counts only against edits that were not
+ * made from it. Two such losses can cross, and leave nothing but edits that were replaced.
+ * @param retries for each retried edit, the number of edits that had been made by its last attempt
+ */
+function lawfulWinners(edits: readonly ModelEdit[], retries: ReadonlyMap<number, number>): readonly ModelEdit[] {
+  const latest = edits.at(-1)!;
+  const lineage = new Set<number>();
+  for (let at: number | undefined = latest.number; at !== undefined; at = edits[at]!.base) lineage.add(at);
+  if (![...retries].some(([number, made]) => made === edits.length && !lineage.has(number))) return [latest];
+  const since = edits.slice(Math.min(...retries.keys()));
+  const unreplaced = since.filter(({ number }) => !edits.some(({ base }) => base === number));
+  return since.length - unreplaced.length > 1 ? since : unreplaced;
+}
+
 function leavesOf(database: Database): ReplicatedRevision[] {
   return database.readOpenRevisions('plan', 'all', { path: true }).flatMap((leaf) => {
     if (leaf.kind === 'missing') return [];
@@ -51,7 +66,10 @@ const numberOf = ({ body }: ReplicatedRevision): number => JSON.parse(new TextDe
 class Replicas {
   readonly edits: ModelEdit[] = [];
   readonly nodes: Database[] = [];
+  readonly retries = new Map<number, number>();
   nowMs = 1_000_000;
+  /** The requests to nodes, by the number of their edit. */
+  readonly #requests = new Map<number, DocumentEdit>();
   /** What each client has pulled, and its edit of that while it is away. */
   readonly #clients = new Map<number, { leaves: ReplicatedRevision[]; made?: ReplicatedRevision; ms?: number }>();
 
@@ -81,7 +99,27 @@ class Replicas {
   async write(node: Database, planned: PlannedWrite): Promise<void> {
     const { base, content, deleted } = this.#choose(leavesOf(node), planned, true);
     const named = base?.deleted === false ? base.revision : undefined;
-    expect(await node.edit([documentEdit('plan', content, named, deleted)])).toMatchObject([{ kind: 'written' }]);
+    const request = { ...documentEdit('plan', content, named, deleted), idempotencyKey: `edit ${content.number}` };
+    this.#requests.set(content.number, request);
+    expect(await node.edit([request])).toMatchObject([{ kind: 'written' }]);
+  }
+
+  /** Sends a request again to a node that has not heard of it, if there is one that the node can take. */
+  async retry(node: Database, choice: number): Promise<void> {
+    const sides = sidesOf(leavesOf(node)).map(({ revision }) => revision);
+    const possible = [...this.#requests].filter(([, { base }]) => base !== undefined && sides.includes(base));
+    if (possible.length === 0) return;
+    const [number, request] = possible[choice % possible.length]!;
+    expect(await node.edit([request])).toMatchObject([{ kind: 'written' }]);
+    this.retries.set(number, this.edits.length);
+  }
+
+  /** Saves an edit again that has a time. The model knows nothing of that, so it must change no outcome. */
+  async saveUnchanged(node: Database): Promise<void> {
+    const [side, ...others] = sidesOf(leavesOf(node));
+    if (side === undefined || others.length > 0 || !this.edits[numberOf(side)]!.isTimed) return;
+    const save = documentEdit('plan', { number: numberOf(side) }, side.revision);
+    expect(await node.edit([save])).toMatchObject([{ kind: 'written' }]);
   }
 
   /** A client pulls at one visit, edits before the next one, and pushes then. */
@@ -146,10 +184,18 @@ interface PlannedWrite {
 
 const nodeIndex = fc.nat(5);
 const planned = fc.record({ side: fc.nat(2), deleted: fc.nat(3).map((number) => number === 0) });
+const writeStep = fc.record({ kind: fc.constant('write' as const), node: nodeIndex, planned });
+const copyStep = fc.record({
+  kind: fc.constant('copy' as const),
+  links: fc.array(fc.tuple(nodeIndex, nodeIndex), { maxLength: 4 }),
+});
+const compactStep = fc.record({ kind: fc.constant('compact' as const), node: nodeIndex });
+const retryStep = fc.record({ kind: fc.constant('retry' as const), node: nodeIndex, choice: fc.nat(2) });
 const steps = (clients: readonly number[]) =>
   fc.array(
     fc.oneof(
-      fc.record({ kind: fc.constant('write' as const), node: nodeIndex, planned }),
+      writeStep,
+      fc.record({ kind: fc.constant('save' as const), node: nodeIndex }),
       {
         weight: 3,
         arbitrary: fc.record({
@@ -159,15 +205,21 @@ const steps = (clients: readonly number[]) =>
           client: fc.constantFrom(...clients),
         }),
       },
-      fc.record({
-        kind: fc.constant('copy' as const),
-        links: fc.array(fc.tuple(nodeIndex, nodeIndex), { maxLength: 4 }),
-      }),
-      fc.record({ kind: fc.constant('compact' as const), node: nodeIndex }),
+      copyStep,
+      compactStep,
     ),
     { maxLength: 40, size: 'max' },
   );
-type Steps = ReturnType<typeof steps> extends fc.Arbitrary<infer Value> ? Value : never;
+/** Retries come last, so that their times are later than those of all edits, and the sides meet in any order. */
+const stepsWithRetries = fc
+  .tuple(
+    fc.array(fc.oneof({ weight: 6, arbitrary: writeStep }, copyStep, retryStep), { minLength: 3, maxLength: 8 }),
+    fc.array(retryStep, { minLength: 2, maxLength: 4 }),
+    fc.array(fc.oneof({ weight: 4, arbitrary: copyStep }, compactStep), { minLength: 2, maxLength: 8 }),
+  )
+  .map((phases) => phases.flat());
+type Generated<Arbitrary> = Arbitrary extends fc.Arbitrary<infer Value> ? Value : never;
+type Steps = Generated<ReturnType<typeof steps> | typeof stepsWithRetries>;
 
 /** Clients with these numbers are devices. The others are like PouchDB. */
 const devices = [0, 1, 2];
@@ -180,6 +232,8 @@ async function play(replicas: Replicas, story: Steps, hasStamps = true): Promise
     replicas.nowMs += 100_000;
     if (step.kind === 'copy') await replicas.copy(step.links, hasStamps);
     else if (step.kind === 'write') await replicas.write(replicas.node(step.node), step.planned);
+    else if (step.kind === 'retry') await replicas.retry(replicas.node(step.node), step.choice);
+    else if (step.kind === 'save') await replicas.saveUnchanged(replicas.node(step.node));
     else if (step.kind === 'visit')
       await replicas.visit(step.client, replicas.node(step.node), step.planned, devices.includes(step.client));
     else {
@@ -203,30 +257,45 @@ function expectEqualNodes({ nodes }: Replicas): void {
 }
 
 describe.each(['multi-leader', 'leaderless'])('the replicas of a %s database', (strategy) => {
+  async function afterStory(count: number, story: Steps) {
+    const replicas = new Replicas();
+    await replicas.open(count, strategy === 'leaderless');
+    await play(replicas, story);
+    await replicas.meet(async () => {
+      if (strategy === 'multi-leader') return replicas.copy(replicas.nodes.map((_, at) => [at, at + 1]));
+      for (let at = 0; at < count; at += 1)
+        await replicas.copy([
+          [at, at + 1],
+          [at + 1, at],
+        ]);
+    });
+    expectEqualNodes(replicas);
+    return { replicas, sides: sidesOf(leavesOf(replicas.node(0))).map(numberOf) };
+  }
+
   it.each([
     ['show the latest edit of nodes and devices, and no other', devices],
     ['keep every edit of PouchDB beside it', [0, 1, 3, 4]],
   ])('%s', async (_, clients) => {
     await fc.assert(
       fc.asyncProperty(fc.integer({ min: 2, max: 6 }), steps(clients), async (count, story) => {
-        const replicas = new Replicas();
-        await replicas.open(count, strategy === 'leaderless');
-        await play(replicas, story);
-        await replicas.meet(async () => {
-          if (strategy === 'multi-leader') return replicas.copy(replicas.nodes.map((_, at) => [at, at + 1]));
-          for (let at = 0; at < count; at += 1)
-            await replicas.copy([
-              [at, at + 1],
-              [at + 1, at],
-            ]);
-        });
-        expectEqualNodes(replicas);
+        const { replicas, sides } = await afterStory(count, story);
         const { must, oneOf } = lawfulSides(replicas.edits);
-        const sides = sidesOf(leavesOf(replicas.node(0))).map(numberOf);
         const spare = sides.find((number) => oneOf.includes(number));
         expect(sides.filter((number) => number !== spare).sort((a, b) => a - b)).toEqual(must);
       }),
       { numRuns },
+    );
+  });
+
+  it('let no retry replace the edits that were made from it', async () => {
+    await fc.assert(
+      fc.asyncProperty(fc.integer({ min: 3, max: 6 }), stepsWithRetries, async (count, story) => {
+        const { replicas, sides } = await afterStory(count, story);
+        const winners = lawfulWinners(replicas.edits, replicas.retries);
+        expect(winners.map(({ deleted, number }) => (deleted ? [] : [number]))).toContainEqual(sides);
+      }),
+      { numRuns: 4 * numRuns },
     );
   });
 });
@@ -297,9 +366,76 @@ it('keeps the edit that was made from a retried one, which a second node has mer
   expect(await write(1, 2, 'retried')).toBe(first);
   await replicas.copy([[2, 1]]);
   await replicas.meet(() => replicas.copy(bothWays));
-  const left = sidesOf(leavesOf(replicas.node(0))).map(numberOf);
-  knownDefect(() => expect(left).toEqual([3]));
+  expect(sidesOf(leavesOf(replicas.node(0))).map(numberOf)).toEqual([3]);
 });
+
+describe('the latest edit wins against an early one that arrives at the end', () => {
+  /** The last node keeps the early edit to itself. */
+  async function withEarlyEdit(count: number) {
+    const replicas = new Replicas();
+    await replicas.open(count, false);
+    await play(replicas, []);
+    async function write(at: number) {
+      replicas.nowMs += 1_000;
+      await replicas.write(replicas.node(at), { side: 0, deleted: false });
+    }
+    async function finalSides() {
+      await replicas.meet(() => replicas.copy(bothWays));
+      await replicas.copy([[count - 1, 0]]);
+      return sidesOf(leavesOf(replicas.node(0))).map(numberOf);
+    }
+    await write(count - 1);
+    return { finalSides, replicas, write };
+  }
+
+  it('after saves that change nothing have replaced each other crosswise', async () => {
+    const { finalSides, replicas, write } = await withEarlyEdit(6);
+    // The long branch of the fifth node gives merges a higher generation than any save.
+    for (const at of [4, 4, 4, 4, 0]) await write(at);
+    await replicas.copy([[0, 1]]);
+    for (const at of [0, 1]) {
+      await replicas.saveUnchanged(replicas.node(at));
+      await replicas.copy([[at, at + 2]]);
+      await replicas.saveUnchanged(replicas.node(at + 2));
+      await replicas.copy([[4, at]]);
+    }
+    await replicas.copy([[3, 0]]);
+    await replicas.copy([[2, 1]]);
+    expect(await finalSides()).toEqual([6]);
+  });
+
+  it('after a client has deleted one of two equal merges', async () => {
+    const { finalSides, replicas, write } = await withEarlyEdit(4);
+    for (const at of [0, 1, 2]) await write(at);
+    for (const at of [0, 1]) await replicas.copy([[2, at]]);
+    const node = replicas.node(0);
+    const busy = vi.spyOn(BackgroundConflictResolver.prototype, 'wake').mockReturnValue();
+    await node.insert(leavesOf(replicas.node(1)));
+    busy.mockRestore();
+    const loser = sidesOf(leavesOf(node))[1]!.revision;
+    expect(await node.edit([documentEdit('plan', {}, loser, true)])).toMatchObject([{ kind: 'written' }]);
+    expect(await finalSides()).toEqual([4]);
+  });
+});
+
+it.each([true, false])(
+  'a merge has the id that 0.5.0 gives it only while a peer runs that: %s',
+  async (hasOlderPeer) => {
+    const databases = await openTestDatabases();
+    databases.mergeLikeOlderPeersWhile(() => hasOlderPeer);
+    const database = await databases.create('notes');
+    await database.setResolver('last-write-wins');
+    const stampAt = (ms: number) => ({ ms, counter: 0, node: 'n2' });
+    await database.insert(
+      [1, 2].map((ms) => ({ ...arrivalOf('plan', 1, [`${ms}`.repeat(32)], { ms }), stamp: stampAt(ms) })),
+    );
+    await database.whenConflictsResolved();
+    const [merge, ...others] = sidesOf(leavesOf(database));
+    expect([merge!.stamp, others]).toEqual([stampAt(2), []]);
+    const plain = deriveRevisionId({ ...merge!, parents: merge!.parents!, attachmentDigests: [] }, sha256Digest128);
+    expect(merge!.revision === plain).toBe(hasOlderPeer);
+  },
+);
 
 describe('a deletion during a merge', () => {
   /** Each of three nodes makes an edit. The first two can then merge theirs with the latest one, into merges of equal content. */

@@ -357,6 +357,11 @@ export class WriteBatch {
     return this.#context.policySelector?.chosen?.fieldRules;
   }
 
+  /** Undefined while the rule has to merge like a node before 0.6.0, which does not look at the graph. */
+  graphForLastWriteWins({ graph }: DocumentHead): DocumentHead['graph'] | undefined {
+    return this.#context.policySelector?.hasOlderPeer === true ? undefined : graph;
+  }
+
   /** See ConflictPolicyChooser.lacksFieldRulesOf. */
   lacksFieldRulesOf(head: DocumentHead): boolean {
     return this.#context.policySelector?.lacksFieldRulesOf(head) === true;
