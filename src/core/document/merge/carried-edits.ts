@@ -1,6 +1,6 @@
 /**
  * Under `last-write-wins`, a merge carries the content of one edit, and its id names that edit. So a replica can tell that
- * somebody has edited this content since, even if the merge has the later time:
+ * another side descends from that edit, even if the merge has the later time:
  *
  *     n1  E at 10 ── F at 11
  *     n2  E at 12, a retry ── M at 12, the merge of E and C        M names E, and F was made from E: M loses to F
@@ -11,12 +11,7 @@
  */
 
 import { type DigestFunction, generationOf, type RevisionId, revisionDigestOf } from '../graph/revision.ts';
-import {
-  countRevisionsAboveGeneration,
-  isLeafRevision,
-  type RevisionGraph,
-  type RevisionGraphNode,
-} from '../graph/revision-graph.ts';
+import { countRevisionsAboveGeneration, type RevisionGraph } from '../graph/revision-graph.ts';
 
 /** It stands in the place of the flag for `fields` (field-rule-flags.ts), so no id has both. */
 const flag = '000004';
@@ -34,43 +29,39 @@ export function digestNamingEditOf(winner: RevisionId, digest: DigestFunction): 
   };
 }
 
-/** A revision that names no edit counts as an edit itself. */
-export function generationOfCarriedEdit(revision: RevisionId): number {
-  const [own, name] = [generationOf(revision), nameInId(revision)];
-  if (name === undefined) return own;
-  const named = Number.parseInt(name.slice(0, generationDigits), 16);
-  return own - ((own + generationsNamed - named) % generationsNamed);
+/** Whether a revision has the id that its content gives, apart from the name of an edit. */
+export function matchesDerivedId(revision: RevisionId, derived: RevisionId): boolean {
+  if (nameInId(revision) === undefined) return revision === derived;
+  const ownDigits = (id: RevisionId) => {
+    const start = id.indexOf('-') + 1;
+    return id.slice(0, start + nameStart) + id.slice(start + flagStart + flag.length);
+  };
+  return ownDigits(revision) === ownDigits(derived);
 }
 
-/**
- * Makes a test of whether a merge carries an edit from which another one was made. All its calls together pass the graph once.
- *
- * Replicas that judge differently would go on merging each other's merges. So only those parents count that travel to every replica:
- * all of a leaf, and the tree parent of an ancestor.
- * @param timedLeaves no other leaf counts as an edit, because it may only end one of two merges that carry the same edit
- */
-export function createReplacedEditTest(
+/** The leaves that carry an edit which descends from that of `merge`. None if `merge` names no edit. */
+export function leavesEditedFrom(
   graph: RevisionGraph,
-  timedLeaves: ReadonlySet<RevisionId>,
+  merge: RevisionId,
   digest: DigestFunction,
-): (merge: RevisionId) => boolean {
-  const replacedBy = ({ parents, revision }: RevisionGraphNode) => {
-    if (nameInId(revision) !== undefined) return [];
-    if (timedLeaves.has(revision)) return parents;
-    return isLeafRevision(graph, revision) ? [] : parents.slice(0, 1);
-  };
-  const replaced = new Set<string>();
-  let passed = 0;
-  return (merge) => {
-    const name = nameInId(merge);
-    if (name === undefined) return false;
-    const later = countRevisionsAboveGeneration(graph.nodes, generationOfCarriedEdit(merge));
-    for (; passed < later; passed += 1)
-      for (const parent of replacedBy(graph.nodes[passed]!)) replaced.add(editNameOf(parent, digest));
-    return replaced.has(name);
-  };
+): ReadonlySet<RevisionId> {
+  const name = nameInId(merge);
+  if (name === undefined) return new Set();
+  const named = Number.parseInt(name.slice(0, generationDigits), 16);
+  const generation = generationOf(merge) - ((generationOf(merge) + generationsNamed - named) % generationsNamed);
+  const later = graph.nodes.slice(0, countRevisionsAboveGeneration(graph.nodes, generation));
+  const [descendants, edits] = [new Set<RevisionId>(), new Set([name])];
+  const carriesEdit = (revision: RevisionId) => edits.has(editNameOf(revision, digest));
+  for (const { parents, revision } of later.reverse()) {
+    if (!parents.some((parent) => descendants.has(parent) || carriesEdit(parent))) continue;
+    descendants.add(revision);
+    if (nameInId(revision) === undefined) edits.add(editNameOf(revision, digest));
+  }
+  edits.delete(name);
+  return new Set(edits.size === 0 ? [] : graph.leaves.map(({ revision }) => revision).filter(carriesEdit));
 }
 
+/** A revision that names no edit is one itself. */
 function editNameOf(revision: RevisionId, digest: DigestFunction): string {
   const carried = nameInId(revision);
   if (carried !== undefined) return carried;

@@ -11,10 +11,12 @@
  * 1. An edit is later than the revisions that it was made from. The nodes that stamp it see to that.
  * 2. A merge has the stamp of the edit whose content it has, so it wins and loses as that edit would.
  * 3. The order of two edits never depends on the ids of revisions, because those of merges depend on who merged first.
- * 4. A merge loses once an edit has been made from its content (carried-edits.ts). That matters only where 1 fails: a retry gives
- *    an edit a later time at a second node, which may not know of the edits that were made from it at the first.
  *
- * So without such a retry the outcome is a maximum, and it is the same in whatever order and grouping replicas meet the edits.
+ * So the outcome is a maximum, and it is the same in whatever order and grouping replicas meet the edits.
+ *
+ * A retry breaks invariant 1: it gives an edit a later time at a second node, which does not know what was made from it at the first.
+ * Where both meet, the edit that was made from it wins (carried-edits.ts), and its merge gets the time just after the retry's. With its
+ * own time it could lose to a third edit that loses to the retry, and replicas would go round these three for ever.
  *
  * A deletion takes part like an edit, unless it only ends one side of a conflict: see `deletes` in hlc-stamp.ts.
  */
@@ -22,9 +24,9 @@
 import type { DigestFunction } from '../graph/revision.ts';
 import type { RevisionGraph } from '../graph/revision-graph.ts';
 import { compareLeavesByWinnerRule } from '../graph/winner.ts';
-import { compareHlcStamps, type HlcStamp, parseHlcStampAuthor } from '../hlc-stamp.ts';
+import { compareHlcStamps, type HlcStamp, nextHlcTime, parseHlcStampAuthor } from '../hlc-stamp.ts';
 import { hasSameContent } from '../same-content.ts';
-import { createReplacedEditTest, digestNamingEditOf, generationOfCarriedEdit } from './carried-edits.ts';
+import { digestNamingEditOf, leavesEditedFrom } from './carried-edits.ts';
 import {
   type ConflictResolution,
   createMergeRevision,
@@ -43,9 +45,9 @@ interface MergePlan {
 }
 
 /**
- * Reads contents only of the latest leaf, of leaves with equal stamps, and of sides that stay in conflict.
+ * Reads contents only of the latest leaf, of leaves with equal stamps or made from it, and of sides that stay in conflict.
  * @param leaves live leaves and tombstones, in any order
- * @param graph undefined while a node before 0.6.0 merges too. It knows no invariant 4, and all nodes must make the same merge
+ * @param graph undefined while a node before 0.6.0 merges too. Its merges name no edit, and all nodes must make the same merge
  */
 export function mergeByLastWriteWins(
   leaves: readonly ResolvableLeaf[],
@@ -70,7 +72,7 @@ export function resolveByLastWriteWins(
   const { sides, stamp, winner } = plan;
   const [best, ...others] = sides;
   // The types of the winner's attachments count, so the comparison may ignore those of the others.
-  const isRepeated = best === winner && (stamp !== undefined || !hasTime(winner));
+  const isRepeated = best === winner && stamp === (hasTime(winner) ? winner.stamp : undefined);
   return isRepeated && others.every((side) => compareContents(side, winner) === 0)
     ? { kind: 'ended', revisions: others.map(({ revision }) => revision) }
     : createMerge(plan, digest, graph);
@@ -83,13 +85,15 @@ function planMerge(
 ): MergePlan | { readonly kind: 'settled' | 'kept' } {
   const ordered = leaves.toSorted(compareLeavesByWinnerRule);
   const timed = ordered.filter(hasTime);
-  const ranked = timed.toSorted((a, b) => compareEdits(b, a));
-  const winnerRank = graph && ranked.length > 1 ? rankOfLatestUnreplaced(ranked, graph, digest) : 0;
-  const winner = ranked[winnerRank];
-  // Tombstones that are older than the merge stay leaves, because they will lose again.
-  const notOlder = new Set(ranked.slice(0, winnerRank + 1));
-  const rivals = timed.filter((leaf) => !leaf.deleted || notOlder.has(leaf));
-  if (winner && rivals.length > 1) return { kind: 'planned', sides: rivals, winner, stamp: winner.stamp };
+  const ranked = timed.toSorted((a, b) => compareHlcStamps(b.stamp, a.stamp) || compareContents(b, a));
+  const [latest] = ranked;
+  if (latest !== undefined) {
+    const winner = graph && ranked.length > 1 ? lastOfLineage(latest, ranked, graph, digest) : latest;
+    const stamp = winner === latest ? latest.stamp : { ...nextHlcTime(latest.stamp, 0), node: winner.stamp.node };
+    // Tombstones that lost stay leaves. They are older than the merge, so they will lose again.
+    const sides = timed.filter((leaf) => !leaf.deleted || leaf === latest || leaf === winner);
+    if (sides.length > 1) return { kind: 'planned', sides, winner, stamp };
+  }
   const live = ordered.filter(({ deleted }) => !deleted);
   const [best, ...others] = live;
   if (!best || others.length === 0) return { kind: 'settled' };
@@ -99,11 +103,23 @@ function planMerge(
     : { kind: 'kept' };
 }
 
-/** Invariant 4. If all have been replaced, the latest one stays. */
-function rankOfLatestUnreplaced(ranked: readonly TimedLeaf[], graph: RevisionGraph, digest: DigestFunction): number {
-  const isReplaced = createReplacedEditTest(graph, new Set(ranked.map(({ revision }) => revision)), digest);
-  const rank = ranked.findIndex(({ revision }) => !isReplaced(revision));
-  return rank === -1 ? 0 : rank;
+/**
+ * The latest leaf, unless the edit of an earlier one descends from its edit.
+ * @param ranked the latest first
+ */
+function lastOfLineage(
+  latest: TimedLeaf,
+  ranked: readonly TimedLeaf[],
+  graph: RevisionGraph,
+  digest: DigestFunction,
+): TimedLeaf {
+  let [last, edited] = [latest, leavesEditedFrom(graph, latest.revision, digest)];
+  for (const leaf of ranked) {
+    // A save that changes nothing is not meant to be later than its parent.
+    if (!edited.has(leaf.revision) || compareContents(leaf, last) === 0) continue;
+    [last, edited] = [leaf, leavesEditedFrom(graph, leaf.revision, digest)];
+  }
+  return last;
 }
 
 function createMerge({ sides, stamp, winner }: MergePlan, digest: DigestFunction, graph: RevisionGraph | undefined) {
@@ -112,15 +128,6 @@ function createMerge({ sides, stamp, winner }: MergePlan, digest: DigestFunction
     winner,
     stamp,
     graph && stamp ? digestNamingEditOf(winner.revision, digest) : digest,
-  );
-}
-
-/** A save that changes nothing has the stamp of its parent. It must still come after it, because it replaces it. */
-function compareEdits(a: TimedLeaf, b: TimedLeaf): number {
-  return (
-    compareHlcStamps(a.stamp, b.stamp) ||
-    compareContents(a, b) ||
-    generationOfCarriedEdit(a.revision) - generationOfCarriedEdit(b.revision)
   );
 }
 

@@ -25,6 +25,8 @@ interface ModelEdit {
   readonly deleted: boolean;
   /** False for PouchDB's edits, and for a deletion whose author saw another side. */
   readonly isTimed: boolean;
+  /** The edits of nodes that had reached the node which made it. */
+  readonly seen: readonly number[];
 }
 
 /** The sides that must be there, and those that may: a client without a clock can replace the latest edit, but not win for it. */
@@ -38,18 +40,20 @@ function lawfulSides(edits: readonly ModelEdit[]) {
 }
 
 /**
- * The edits that may stay where nodes made all of them. A retry has a later time, which counts only against edits that were not
- * made from it. Two such losses can cross, and leave nothing but edits that were replaced.
+ * The edits that may stay where nodes made all of them. An edit may count with the time of a retry, its own or that of an edit which its
+ * node had seen. But a retry does not win against what was made from it.
  * @param retries for each retried edit, the number of edits that had been made by its last attempt
  */
 function lawfulWinners(edits: readonly ModelEdit[], retries: ReadonlyMap<number, number>): readonly ModelEdit[] {
+  const lineageOf = (edit: ModelEdit): ModelEdit[] => [
+    edit,
+    ...(edit.base === undefined ? [] : lineageOf(edits[edit.base]!)),
+  ];
+  const mayCountAfter = (edit: ModelEdit, { number }: ModelEdit) =>
+    [edit.number, ...edit.seen].some((each) => (retries.get(each) ?? each) > number);
   const latest = edits.at(-1)!;
-  const lineage = new Set<number>();
-  for (let at: number | undefined = latest.number; at !== undefined; at = edits[at]!.base) lineage.add(at);
-  if (![...retries].some(([number, made]) => made === edits.length && !lineage.has(number))) return [latest];
-  const since = edits.slice(Math.min(...retries.keys()));
-  const unreplaced = since.filter(({ number }) => !edits.some(({ base }) => base === number));
-  return since.length - unreplaced.length > 1 ? since : unreplaced;
+  const rivals = edits.filter((edit) => mayCountAfter(edit, latest));
+  return rivals.every((edit) => lineageOf(latest).includes(edit)) ? [latest] : [latest, ...rivals];
 }
 
 function leavesOf(database: Database): ReplicatedRevision[] {
@@ -70,6 +74,7 @@ class Replicas {
   nowMs = 1_000_000;
   /** The requests to nodes, by the number of their edit. */
   readonly #requests = new Map<number, DocumentEdit>();
+  readonly #heard = new Map<Database, readonly number[]>();
   /** What each client has pulled, and its edit of that while it is away. */
   readonly #clients = new Map<number, { leaves: ReplicatedRevision[]; made?: ReplicatedRevision; ms?: number }>();
 
@@ -85,19 +90,25 @@ class Replicas {
   }
 
   /** Notes an edit of one of these leaves, and gives its base and content. */
-  #choose(leaves: readonly ReplicatedRevision[], planned: PlannedWrite, hasClock: boolean) {
+  #choose(
+    leaves: readonly ReplicatedRevision[],
+    planned: PlannedWrite,
+    hasClock: boolean,
+    seen: readonly number[] = [],
+  ) {
     const sides = sidesOf(leaves);
     const side = sides[planned.side % sides.length];
     const deleted = planned.deleted && side !== undefined;
     const number = this.edits.length;
     const isTimed = hasClock && !(deleted && sides.length > 1);
     const base = side ?? leaves[0];
-    this.edits.push({ number, base: base && numberOf(base), deleted, isTimed });
+    this.edits.push({ number, base: base && numberOf(base), deleted, isTimed, seen });
     return { base, deleted, isTimed, content: { number } };
   }
 
   async write(node: Database, planned: PlannedWrite): Promise<void> {
-    const { base, content, deleted } = this.#choose(leavesOf(node), planned, true);
+    const { base, content, deleted } = this.#choose(leavesOf(node), planned, true, this.#heard.get(node));
+    this.#hear(node, [content.number]);
     const named = base?.deleted === false ? base.revision : undefined;
     const request = { ...documentEdit('plan', content, named, deleted), idempotencyKey: `edit ${content.number}` };
     this.#requests.set(content.number, request);
@@ -112,6 +123,11 @@ class Replicas {
     const [number, request] = possible[choice % possible.length]!;
     expect(await node.edit([request])).toMatchObject([{ kind: 'written' }]);
     this.retries.set(number, this.edits.length);
+    this.#hear(node, [number]);
+  }
+
+  #hear(node: Database, edits: readonly number[] = []): void {
+    this.#heard.set(node, [...new Set([...(this.#heard.get(node) ?? []), ...edits])]);
   }
 
   /** Saves an edit again that has a time. The model knows nothing of that, so it must change no outcome. */
@@ -146,9 +162,14 @@ class Replicas {
 
   /** All leaves are read before any is written, so merges cross. */
   async copy(links: readonly (readonly [from: number, to: number])[], hasStamps = true): Promise<void> {
-    const told = links.map(([from, to]) => ({ leaves: leavesOf(this.node(from)), to: this.node(to) }));
+    const told = links.map(([from, to]) => ({
+      leaves: leavesOf(this.node(from)),
+      heard: this.#heard.get(this.node(from)),
+      to: this.node(to),
+    }));
     const bare = ({ parents, stamp, ...rest }: ReplicatedRevision) => ({ ...rest, from: { user: undefined } });
-    for (const { leaves, to } of told) {
+    for (const { heard, leaves, to } of told) {
+      this.#hear(to, heard);
       const named = new Map([['plan', leaves.map(({ revision }) => revision)]]);
       const missing = to.revisionsDifference(named).get('plan')?.missing ?? [];
       const wanted = leaves.filter(({ revision }) => missing.includes(revision));
@@ -345,76 +366,85 @@ it('replicas agree when one revision has reached them with two stamps', async ()
   expect(sidesOf(leavesOf(replicas.node(0))).map(numberOf)).toEqual([1]);
 });
 
+/** Leaders that have the first edit, and a way to make further ones, each a second after the last. */
+async function openStory(count: number) {
+  const replicas = new Replicas();
+  await replicas.open(count, false);
+  await play(replicas, []);
+  function write(at: number) {
+    replicas.nowMs += 1_000;
+    return replicas.write(replicas.node(at), { side: 0, deleted: false });
+  }
+  return { replicas, write };
+}
+
 const bothWays = [
   [0, 1],
   [1, 0],
 ] as const;
 
-it('keeps the edit that was made from a retried one, which a second node has merged', async () => {
-  const replicas = new Replicas();
-  await replicas.open(3, false);
-  await play(replicas, []);
-  const write = async (at: number, number: number, idempotencyKey?: string) => {
+describe('a retried edit that a second node has merged', () => {
+  /** Node 3 makes the edit 1, and node 0 the edit 2. After the steps, node 1 takes the retry of 2, and merges it with 1. */
+  async function afterRetry(...steps: readonly (number | readonly [from: number, to: number])[]) {
+    const { replicas, write } = await openStory(4);
+    for (const step of [3, 0, ...steps]) await (typeof step === 'number' ? write(step) : replicas.copy([step]));
     replicas.nowMs += 1_000;
-    const edit = documentEdit('plan', { number }, leavesOf(replicas.node(at))[0]!.revision);
-    await replicas.node(at).edit([{ ...edit, idempotencyKey }]);
-    return leavesOf(replicas.node(at))[0]!.revision;
-  };
-  await write(2, 1);
-  const first = await write(0, 2, 'retried');
-  await write(0, 3);
-  expect(await write(1, 2, 'retried')).toBe(first);
-  await replicas.copy([[2, 1]]);
-  await replicas.meet(() => replicas.copy(bothWays));
-  expect(sidesOf(leavesOf(replicas.node(0))).map(numberOf)).toEqual([3]);
-});
-
-describe('the latest edit wins against an early one that arrives at the end', () => {
-  /** The last node keeps the early edit to itself. */
-  async function withEarlyEdit(count: number) {
-    const replicas = new Replicas();
-    await replicas.open(count, false);
-    await play(replicas, []);
-    async function write(at: number) {
-      replicas.nowMs += 1_000;
-      await replicas.write(replicas.node(at), { side: 0, deleted: false });
-    }
-    async function finalSides() {
-      await replicas.meet(() => replicas.copy(bothWays));
-      await replicas.copy([[count - 1, 0]]);
-      return sidesOf(leavesOf(replicas.node(0))).map(numberOf);
-    }
-    await write(count - 1);
-    return { finalSides, replicas, write };
+    await replicas.retry(replicas.node(1), 1);
+    await replicas.copy([[3, 1]]);
+    expect(sidesOf(leavesOf(replicas.node(1))).map(numberOf)).toEqual([2]);
+    return replicas;
   }
 
-  it('after saves that change nothing have replaced each other crosswise', async () => {
-    const { finalSides, replicas, write } = await withEarlyEdit(6);
-    // The long branch of the fifth node gives merges a higher generation than any save.
-    for (const at of [4, 4, 4, 4, 0]) await write(at);
-    await replicas.copy([[0, 1]]);
-    for (const at of [0, 1]) {
-      await replicas.saveUnchanged(replicas.node(at));
-      await replicas.copy([[at, at + 2]]);
-      await replicas.saveUnchanged(replicas.node(at + 2));
-      await replicas.copy([[4, at]]);
-    }
-    await replicas.copy([[3, 0]]);
-    await replicas.copy([[2, 1]]);
-    expect(await finalSides()).toEqual([6]);
+  it('loses to the edit that was made from it', async () => {
+    const replicas = await afterRetry(0);
+    await replicas.meet(() => replicas.copy(bothWays));
+    expect(sidesOf(leavesOf(replicas.node(0))).map(numberOf)).toEqual([3]);
   });
 
-  it('after a client has deleted one of two equal merges', async () => {
-    const { finalSides, replicas, write } = await withEarlyEdit(4);
-    for (const at of [0, 1, 2]) await write(at);
-    for (const at of [0, 1]) await replicas.copy([[2, at]]);
-    const node = replicas.node(0);
-    const busy = vi.spyOn(BackgroundConflictResolver.prototype, 'wake').mockReturnValue();
-    await node.insert(leavesOf(replicas.node(1)));
-    busy.mockRestore();
-    const loser = sidesOf(leavesOf(node))[1]!.revision;
-    expect(await node.edit([documentEdit('plan', {}, loser, true)])).toMatchObject([{ kind: 'written' }]);
-    expect(await finalSides()).toEqual([4]);
+  it('loses to an edit of the merge in which its first attempt has lost', async () => {
+    const replicas = await afterRetry(2, [2, 0], 0);
+    await replicas.meet(() => replicas.copy(bothWays));
+    expect(sidesOf(leavesOf(replicas.node(0))).map(numberOf)).toEqual([4]);
+  });
+
+  it('does not send a ring of nodes round it, that edit, and a concurrent one between them', async () => {
+    const replicas = await afterRetry(0, 2);
+    await replicas.meet(() => replicas.copy([0, 1, 2].map((at) => [at, (at + 1) % 3])));
+    expect([0, 1, 2].map((at) => sidesOf(leavesOf(replicas.node(at))).map(numberOf))).toEqual([[3], [3], [3]]);
+  });
+});
+
+describe('a merge whose edit has a child that is not later, beside an old deletion', () => {
+  /** Gives the node with the merge, and a client's revision that is made from the merge's edit. */
+  async function afterMerge(number: number) {
+    const { replicas, write } = await openStory(3);
+    replicas.nowMs += 1_000;
+    await replicas.write(replicas.node(1), { side: 0, deleted: true });
+    for (const at of [2, 0]) await write(at);
+    const [node, { path }] = [replicas.node(0), leavesOf(replicas.node(0))[0]!];
+    for (const at of [2, 1]) await replicas.copy([[at, 0]]);
+    const child = { ...arrivalOf('plan', 3, ['f'.repeat(32), ...path.ids], { number }), from: { user: undefined } };
+    return { child, node, replicas };
+  }
+
+  it("stays when a person deletes PouchDB's side of the conflict", async () => {
+    const { child, node, replicas } = await afterMerge(4);
+    await node.insert([child]);
+    await node.edit([documentEdit('plan', {}, child.revision, true)]);
+    await replicas.idle();
+    expect(sidesOf(leavesOf(node)).map(numberOf)).toEqual([3]);
+  });
+
+  it('stays with its time when a device saves the compacted edit unchanged', async () => {
+    const { child, node, replicas } = await afterMerge(3);
+    const [{ stamp }] = leavesOf(node) as [ReplicatedRevision];
+    node.compact();
+    (await node.holdCompaction())();
+    await node.insert([
+      { ...child, stamp: { ms: replicas.nowMs, counter: 0, node: '>n0' }, ageMs: replicas.nowMs - 1 },
+    ]);
+    await replicas.idle();
+    expect(sidesOf(leavesOf(node)).map((side) => [numberOf(side), side.stamp])).toEqual([[3, stamp]]);
   });
 });
 
@@ -440,13 +470,8 @@ it.each([true, false])(
 describe('a deletion during a merge', () => {
   /** Each of three nodes makes an edit. The first two can then merge theirs with the latest one, into merges of equal content. */
   async function afterThreeEdits() {
-    const replicas = new Replicas();
-    await replicas.open(3, false);
-    await play(replicas, []);
-    for (const node of replicas.nodes) {
-      replicas.nowMs += 1_000;
-      await replicas.write(node, { side: 0, deleted: false });
-    }
+    const { replicas, write } = await openStory(3);
+    for (const at of [0, 1, 2]) await write(at);
     await replicas.copy([[2, 1]]);
     const [node, other] = [replicas.node(0), replicas.node(1)];
     async function insertUnresolved(from: Database) {

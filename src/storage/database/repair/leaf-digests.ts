@@ -8,6 +8,7 @@ import { type InspectedCopy, type InspectedLeaf, unknownRevision } from '../../.
 import { type DocumentDigest, digestOfLeafContent, type LeafDigest } from '../../../core/check/replica-digests.ts';
 import { deriveRevisionId, type RevisionId } from '../../../core/document/graph/revision.ts';
 import { findRevisionGraphNode, type RevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
+import { matchesDerivedId } from '../../../core/document/merge/carried-edits.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { databaseKeyKinds, documentIdOfKey, successorKey } from '../../store/keys.ts';
@@ -155,7 +156,7 @@ export class LeafDigestReader {
     const digest = await this.#digestOf(content);
     const blobs = attachments.map(({ blob }) => blob).sort();
     const contents = blobs.length === 0 ? undefined : this.#records.digest(Buffer.from(blobs.join()));
-    return { revision, digest, stamp, isProven: derived === revision, contents };
+    return { revision, digest, stamp, isProven: matchesDerivedId(revision, derived), contents };
   }
 
   #contentOf(head: DocumentHead, revision: RevisionId): RevisionBodyRecord | undefined {

@@ -203,6 +203,22 @@ test('leaves that only this replica had are joined where their bytes are readabl
   expect(readBodyValue(database, 'one')).toEqual({ side: 'conflict' });
 });
 
+test('a merge of `last-write-wins` is recovered from a damaged head, although its id names an edit', async () => {
+  const store = createMemoryStore();
+  const database = await open('multi-leader', store);
+  await database.setResolver('last-write-wins');
+  const editAt = (ms: number) => ({
+    ...replicatedRevision('one', 1, [digests[ms]!], { ms }),
+    stamp: { ms, counter: 0, node: 'n2' },
+  });
+  await database.insert([editAt(1), editAt(2)]);
+  await database.whenConflictsResolved();
+  store.corrupt(database.batchContext.keys.ofText(databaseKeyKinds.head, 'one'));
+  await database.repairer.look();
+  expect(await database.repairer.mend('one', [])).toMatchObject({ salvaged: [expect.stringMatching(/^2-/)] });
+  expect(readBodyValue(database, 'one')).toEqual({ ms: 2 });
+});
+
 test('a sequence is never given twice, whatever was purged last', async () => {
   const store = createMemoryStore();
   const database = await open('multi-leader', store);

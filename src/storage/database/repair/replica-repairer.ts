@@ -17,6 +17,7 @@ import {
   revisionDigestOf,
 } from '../../../core/document/graph/revision.ts';
 import { findRevisionGraphNode, isLeafRevision } from '../../../core/document/graph/revision-graph.ts';
+import { matchesDerivedId } from '../../../core/document/merge/carried-edits.ts';
 import { revisionGraphFromTombstones } from '../../../core/leaderless/graves.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import {
@@ -369,7 +370,8 @@ export class DiskDamageRepairer {
           { parents, deleted, body: head.body, attachmentDigests },
           this.#context.digest,
         );
-        if (derived === head.winner) return [salvagedRevision({ id, revision: derived, deleted, parents }, head)];
+        if (matchesDerivedId(head.winner, derived))
+          return [salvagedRevision({ id, revision: head.winner, deleted, parents }, head)];
       } catch {
         // Bytes that cannot be decoded have nothing to recover.
       }
