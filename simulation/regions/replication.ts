@@ -27,7 +27,7 @@ export interface SimulatedReplicationOptions {
 
 /** How long a quiet feed waits until it looks for changes again. */
 const quietMs = 120;
-const requestTimeoutMs = 3_000;
+export const requestTimeoutMs = 3_000;
 
 interface Batch {
   readonly rows: NamedRevisions;

@@ -18,9 +18,11 @@ import {
   type RegionsEvidence,
 } from './checkers.ts';
 import type { RegionsRecord } from './history.ts';
+import { replicatorOptions } from './pace.ts';
 import { RegionPartitions } from './partitions.ts';
 import type { RegionsProfile } from './profiles.ts';
 import { SimulatedRegions } from './regions.ts';
+import { requestTimeoutMs } from './replication.ts';
 import { RegionsWorkload } from './workload.ts';
 
 export interface RegionsRunOptions {
@@ -129,8 +131,8 @@ function evidenceOf({ phones, regions }: SimulatedRegions, workload: RegionsWork
 /** Waits until nothing changes any more. False: something still does at the end. */
 function runUntilIdle(world: SimulatedWorld, regions: SimulatedRegions): boolean {
   const end = world.now() + microsecondsOf(drainSecondsMax * 1_000);
-  // Writes under way reach their time limits.
-  world.runUntil(world.now() + microsecondsOf(2_000));
+  // Writes under way reach their time limits. So does a replication's request that a cut has lost, and its next attempt begins.
+  world.runUntil(world.now() + microsecondsOf(requestTimeoutMs + replicatorOptions.backOff.maxMs));
   let before = '';
   let since = world.now();
   let syncsThen: readonly number[] = [];

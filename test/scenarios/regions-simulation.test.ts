@@ -7,14 +7,15 @@ import { renderFailure } from '../../simulation/report.ts';
 import { nodesOfSeed } from '../../simulation/run.ts';
 import { expectCaught } from './planted-bugs.ts';
 
-const seconds = 3;
+const usualSeconds = 3;
 
 interface Chosen {
   readonly seed: number;
   readonly profile: string;
+  readonly seconds?: number;
 }
 
-function runChosen({ profile, seed }: Chosen, bug?: PlantedRegionsBug): RegionsRunResult {
+function runChosen({ profile, seconds = usualSeconds, seed }: Chosen, bug?: PlantedRegionsBug): RegionsRunResult {
   const found = regionsProfileNamed(profile);
   if (found === undefined) throw new Error(`no profile ${profile}`);
   const canary = bug?.canary ?? noRegionsCanary;
@@ -23,7 +24,7 @@ function runChosen({ profile, seed }: Chosen, bug?: PlantedRegionsBug): RegionsR
 
 /** What to read when a seed fails: the report that the command line prints. */
 function failureOf(chosen: Chosen): string | undefined {
-  const command = { ...chosen, seconds, nodes: nodesOfSeed(chosen.seed), canary: undefined };
+  const command = { seconds: usualSeconds, ...chosen, nodes: nodesOfSeed(chosen.seed), canary: undefined };
   return renderFailure({ result: runChosen(chosen), command, commit: 'this', traceLines: 30 });
 }
 
@@ -36,8 +37,9 @@ describe('simulation with a leader in each region', () => {
 
   const lines = readFileSync(new URL('../../simulation/regions/seeds.txt', import.meta.url), 'utf8').split('\n');
   const kept = lines.flatMap((line) => {
-    const [, seed, profile = '', cause = ''] = /^(\d+) (\S+) +# (.+)$/.exec(line) ?? [];
-    return seed === undefined ? [] : [{ seed: Number(seed), profile, cause }];
+    const [, seed, profile = '', seconds = usualSeconds, cause = ''] =
+      /^(\d+) (\S+)(?: (\d+))? +# (.+)$/.exec(line) ?? [];
+    return seed === undefined ? [] : [{ seed: Number(seed), profile, seconds: Number(seconds), cause }];
   });
 
   it.each(kept)('seed $seed under $profile: $cause', (chosen) => {

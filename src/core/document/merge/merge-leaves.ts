@@ -137,7 +137,10 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
       fields[at]!.text !== chosenBodies[at]!.text &&
       !history.isSynthetic &&
       !descendsFromTextMerge(history.graph, chosen[at]!.revision);
-    return resolutionOf(goalsOf(sides, fields, { dropped, history, takesFirstText }), chosen, input);
+    const goals = goalsOf(sides, fields, { dropped, history, takesFirstText });
+    // By contents alone, a replica that can compare other sides may come to the opposite change, and the two would undo each other's for ever.
+    const isInDoubt = sides.length < live.length && !sides.some(({ stored }) => stored);
+    return isInDoubt && goals.length === sides.length ? { kind: 'kept' } : resolutionOf(goals, chosen, input);
   };
 }
 
