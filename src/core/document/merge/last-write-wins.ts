@@ -14,9 +14,10 @@
  *
  * So the outcome is a maximum, and it is the same in whatever order and grouping replicas meet the edits.
  *
- * A retry breaks invariant 1: it gives an edit a later time at a second node, which does not know what was made from it at the first.
+ * The exception is a retry. It gives an edit a later time at a second node, which does not know what was made from it at the first.
  * Where both meet, the edit that was made from it wins (carried-edits.ts), and its merge gets the time just after the retry's. With its
- * own time it could lose to a third edit that loses to the retry, and replicas would go round these three for ever.
+ * own time it could lose to a third edit that loses to the retry, and replicas would go round these three for ever. So among the edits
+ * between the two attempts, the order in which they meet may decide.
  *
  * A deletion takes part like an edit, unless it only ends one side of a conflict: see `deletes` in hlc-stamp.ts.
  */
@@ -34,6 +35,8 @@ import {
   type ResolvableLeaf,
 } from './conflict-resolution.ts';
 
+const retryDelayMsMax = 365 * 86_400_000;
+
 type TimedLeaf = ResolvableLeaf & { readonly stamp: HlcStamp };
 
 /** The leaves that a merge joins, best first, the one whose content it takes, and its stamp. */
@@ -45,7 +48,7 @@ interface MergePlan {
 }
 
 /**
- * Reads contents only of the latest leaf, of leaves with equal stamps or made from it, and of sides that stay in conflict.
+ * Reads contents only of the winner, of leaves with equal stamps, and of sides that stay in conflict.
  * @param leaves live leaves and tombstones, in any order
  * @param graph undefined while a node before 0.6.0 merges too. Its merges name no edit, and all nodes must make the same merge
  */
@@ -115,11 +118,15 @@ function lastOfLineage(
 ): TimedLeaf {
   let [last, edited] = [latest, leavesEditedFrom(graph, latest.revision, digest)];
   for (const leaf of ranked) {
-    // A save that changes nothing is not meant to be later than its parent.
-    if (!edited.has(leaf.revision) || compareContents(leaf, last) === 0) continue;
-    [last, edited] = [leaf, leavesEditedFrom(graph, leaf.revision, digest)];
+    if (edited.has(leaf.revision) && mayPrecedeRetry(leaf.stamp, last.stamp))
+      [last, edited] = [leaf, leavesEditedFrom(graph, leaf.revision, digest)];
   }
   return last;
+}
+
+/** False for a save that changes nothing. It has its parent's stamp, or one decades back if a device brings it after a compaction. */
+function mayPrecedeRetry(descendant: HlcStamp, retry: HlcStamp): boolean {
+  return compareHlcStamps(descendant, retry) < 0 && retry.ms - descendant.ms < retryDelayMsMax;
 }
 
 function createMerge({ sides, stamp, winner }: MergePlan, digest: DigestFunction, graph: RevisionGraph | undefined) {

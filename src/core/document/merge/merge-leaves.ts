@@ -138,7 +138,8 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
       !history.isSynthetic &&
       !descendsFromTextMerge(history.graph, chosen[at]!.revision);
     const goals = goalsOf(sides, fields, { dropped, history, takesFirstText });
-    // By contents alone, a replica that can compare other sides may come to the opposite change, and the two would undo each other's for ever.
+    // By contents alone, one pair of sides may say that a field was added, and another that it was removed. Replicas that can compare
+    // different pairs would undo each other's changes for ever. A merge that leaves fewer sides cannot repeat.
     const isInDoubt = sides.length < live.length && !sides.some(({ stored }) => stored);
     return isInDoubt && goals.length === sides.length ? { kind: 'kept' } : resolutionOf(goals, chosen, input);
   };

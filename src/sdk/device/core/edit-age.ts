@@ -2,7 +2,7 @@
 
 import type { DocumentPushOfferRevision } from './push-offers.ts';
 
-/** The node gives such an edit the time of its parent. A node that has compacted the parent also has a later edit, which must win. */
+/** The node gives such an edit the time of its parent. A node that has compacted the parent also has a later revision, which must win. */
 const unchangedAgeMs = 1e12;
 
 /** Undefined for a revision of somebody else, whose time is that of a node's clock, and for the end of a side, which must not win. */

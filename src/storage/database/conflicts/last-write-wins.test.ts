@@ -71,7 +71,7 @@ class Replicas {
   readonly edits: ModelEdit[] = [];
   readonly nodes: Database[] = [];
   readonly retries = new Map<number, number>();
-  nowMs = 1_000_000;
+  nowMs = 1_800_000_000_000;
   /** The requests to nodes, by the number of their edit. */
   readonly #requests = new Map<number, DocumentEdit>();
   readonly #heard = new Map<Database, readonly number[]>();
@@ -435,14 +435,15 @@ describe('a merge whose edit has a child that is not later, beside an old deleti
     expect(sidesOf(leavesOf(node)).map(numberOf)).toEqual([3]);
   });
 
-  it('stays with its time when a device saves the compacted edit unchanged', async () => {
-    const { child, node, replicas } = await afterMerge(3);
+  it.each([
+    ['its edit', 3],
+    ["PouchDB's discarded edit of that", 4],
+  ])('stays with its time when a device saves %s unchanged after a compaction', async (_, number) => {
+    const { child, node, replicas } = await afterMerge(number);
     const [{ stamp }] = leavesOf(node) as [ReplicatedRevision];
     node.compact();
     (await node.holdCompaction())();
-    await node.insert([
-      { ...child, stamp: { ms: replicas.nowMs, counter: 0, node: '>n0' }, ageMs: replicas.nowMs - 1 },
-    ]);
+    await node.insert([{ ...child, stamp: { ms: replicas.nowMs, counter: 0, node: '>n0' }, ageMs: 1e12 }]);
     await replicas.idle();
     expect(sidesOf(leavesOf(node)).map((side) => [numberOf(side), side.stamp])).toEqual([[3, stamp]]);
   });
