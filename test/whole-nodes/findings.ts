@@ -30,6 +30,8 @@ export const findings: Readonly<Record<string, string>> = {
     '61091 keep-writing:5154+5375 device:4187+4012 backup:350+1869 resolve-conflict:6047+2181 overwrite:423+3995',
   'an edit that a device sends again to a node with a fast clock wins against the edit that was made from it':
     '657583530 cut:8518+3788 sweep:8402+7768 edit-together:6982+3479 cut:6521+68',
+  'the model looks for a local document of a rebuilt leaderless database at any node':
+    '852256140 invite:5038+1064 trespass:2600+2015 rebuild:3459+2294 grow:1371+9057',
   'a running backup fails for good after all nodes were replaced between two points':
     '249946479 capture:185+1326 restore-over-new:5069+380 replace-node:291+1067 replace-node:4014+39 replace-node:7640+3160',
   'a crash after the creation of a database loses its rule for conflicts': '26 rebuild:33+0',

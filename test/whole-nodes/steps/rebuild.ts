@@ -49,6 +49,7 @@ async function rebuildFromPoint(world: World, random: SeededRandom): Promise<voi
   const file = join(world.directory, 'rebuilt.backup');
   await operator.insist(runBackupCommand, random, file);
   expectEqual('The rebuilt cluster', await readContents(file), wanted);
+  for (const key of wanted.keys()) if (isOfOneReplica(key, wanted)) await world.askUntil(isOk, 'admin', `GET /${key}`);
 
   const { targets } = (await world.insist('admin', 'GET /_backup/targets')).json;
   if (targets[0]?.target !== pointsDirectoryOf(world)) throw new BrokenPromise(law, 'The cluster expects no points.');
@@ -196,11 +197,19 @@ async function readContents(file: string): Promise<Contents> {
   return contents;
 }
 
+/** Only a log copies local documents. Elsewhere they stay where the restore has put them, and a backup has those of the node that it asks. */
+function isOfOneReplica(key: string, contents: Contents): boolean {
+  const [name, local] = key.split('/_local/');
+  const [database] = (contents.get(name!) ?? []) as readonly { readonly replication?: { readonly strategy: string } }[];
+  return local !== undefined && database?.replication?.strategy !== 'single-leader';
+}
+
 function expectEqual(subject: string, found: Contents, wanted: Contents): void {
   for (const key of new Set([...wanted.keys(), ...found.keys()])) {
     const [has, ofPoint] = [found.get(key), wanted.get(key)];
     // The new cluster goes on with the conflicts and the replications of the point.
     const hasConflict = (ofPoint ?? []).filter(({ _deleted }) => !_deleted).length > 1;
+    if (has === undefined && isOfOneReplica(key, wanted)) continue;
     if (hasConflict || /^mirror-\w+\//.test(key) || isDeepStrictEqual(new Set(has), new Set(ofPoint))) continue;
     throw new BrokenPromise(
       law,
