@@ -32,6 +32,8 @@ export const findings: Readonly<Record<string, string>> = {
     '657583530 cut:8518+3788 sweep:8402+7768 edit-together:6982+3479 cut:6521+68',
   'the model looks for a local document of a rebuilt leaderless database at any node':
     '852256140 invite:5038+1064 trespass:2600+2015 rebuild:3459+2294 grow:1371+9057',
+  'the model misses a deletion whose undo is refused, because the nodes have forgotten the document':
+    '225247321 undo-deletion:5100+9291 crash-after-batch:7297+5 pass-days:4393+3061',
   'a running backup fails for good after all nodes were replaced between two points':
     '249946479 capture:185+1326 restore-over-new:5069+380 replace-node:291+1067 replace-node:4014+39 replace-node:7640+3160',
   'a crash after the creation of a database loses its rule for conflicts': '26 rebuild:33+0',

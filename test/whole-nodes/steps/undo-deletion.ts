@@ -1,6 +1,6 @@
 /**
  * Somebody deletes a document that has an attachment, and takes that back. The model hears only of the attachment, which counts as
- * acknowledged with the undo. So it has to be there in the end.
+ * acknowledged with the undo. So it has to be there in the end. The model hears of the deletion only if the undo fails.
  */
 
 import type { SeededRandom } from '../../../simulation/random.ts';
@@ -20,15 +20,17 @@ async function undo(world: World, random: SeededRandom, database: Database, writ
   await pause();
   const seen = await calls.get(_id);
   if (seen?._attachments === undefined) return;
-  await calls.remove(seen);
-  await pause();
-  if (device !== undefined) {
-    await device.replica.save(seen, {});
-    device.expectSynced(write);
-  } else {
-    await calls.put({ _id, _attachments: seen._attachments });
-    database.documents.end(write, 'acknowledged');
+  try {
+    await calls.remove(seen);
+    await pause();
+    if (device !== undefined) await device.replica.save(seen, {});
+    else await calls.put({ _id, _attachments: seen._attachments });
+  } catch (error) {
+    database.documents.begin('deletion', seen);
+    throw error;
   }
+  if (device !== undefined) device.expectSynced(write);
+  else database.documents.end(write, 'acknowledged');
 }
 
 export const step: Step = {
