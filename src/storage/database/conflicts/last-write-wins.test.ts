@@ -407,6 +407,21 @@ describe('a retried edit that a second node has merged', () => {
     expect(sidesOf(leavesOf(replicas.node(0))).map(numberOf)).toEqual([4]);
   });
 
+  it('does not return after the edit that was made from it has lost to a concurrent one', async () => {
+    const replicas = await afterRetry(0, 2, [2, 0]);
+    await replicas.meet(() => replicas.copy(bothWays));
+    const left = sidesOf(leavesOf(replicas.node(0))).map(numberOf);
+    knownDefect(() => expect(left).toEqual([4]));
+  });
+
+  it('does not win by a save that changes nothing', async () => {
+    const replicas = await afterRetry(0);
+    await replicas.saveUnchanged(replicas.node(1));
+    await replicas.meet(() => replicas.copy(bothWays));
+    const left = sidesOf(leavesOf(replicas.node(0))).map(numberOf);
+    knownDefect(() => expect(left).toEqual([3]));
+  });
+
   it('does not send a ring of nodes round it, that edit, and a concurrent one between them', async () => {
     const replicas = await afterRetry(0, 2);
     await replicas.meet(() => replicas.copy([0, 1, 2].map((at) => [at, (at + 1) % 3])));
