@@ -5,7 +5,7 @@
  *   … "data":"/9j/4AAQ… 4 MB …"}  ──►  … "data":"<id>"  }  ──► the ordinary reader ──► the attachment's input
  *                      └──► chunks on the disk, without a name ◄── kept when the document is written ──┘
  *
- * Contents that no document keeps are deleted before the request is answered, whether it succeeds or fails.
+ * Contents that no document keeps are deleted when the request ends, whether it succeeds or fails. Its answer may leave earlier.
  */
 
 import { randomBytes } from 'node:crypto';

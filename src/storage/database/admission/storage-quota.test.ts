@@ -1,7 +1,8 @@
 /** The law of a database's size, tried with random writes against a model that knows only what the user has. */
 
+import { setTimeout as sleep } from 'node:timers/promises';
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import {
   collectBatches,
   documentEdit,
@@ -31,7 +32,7 @@ async function openSized() {
     const entries = await collectBatches(store.scan(databaseKeyRange(databases.numberOf('home'))));
     return entries.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
   };
-  return { database, storedBytes, time };
+  return { database, store, storedBytes, time };
 }
 
 async function* pieces(content: Buffer): AsyncGenerator<Uint8Array> {
@@ -138,6 +139,20 @@ test('equal contents that arrive together are stored once', async () => {
   const { database, storedBytes } = await openSized();
   await Promise.all([1, 2, 3, 4].map(() => database.storeBlob(pieces(Buffer.alloc(40_000)), size)));
   expect(await storedBytes()).toBeLessThan(41_000);
+});
+
+test('a write gets the space of a refused content that a slow disk is still deleting', async () => {
+  const { database, store, storedBytes } = await openSized();
+  const refused = database.blobs.arriving(size, database.admission.openQuotaReservation());
+  await refused.write(Buffer.alloc(150_000, 'refused'));
+  await refused.end();
+  const commit = store.commit.bind(store);
+  vi.spyOn(store, 'commit').mockImplementationOnce((operations) => sleep(50).then(() => commit(operations)));
+  const closing = refused.close();
+  const quota = database.admission.openQuotaReservation();
+  await database.storeBlob(pieces(Buffer.alloc(150_000, 'next')), size, { quota });
+  expect(await storedBytes()).toBeLessThan(size);
+  await closing;
 });
 
 test('a deletion passes in a database far above its size, unless it brings a history, a second side or inflated field versions', async () => {

@@ -114,7 +114,7 @@ export class StorageQuota {
   readonly #held = new Set<readonly string[]>();
   /** Leaves that writes on their way make smaller. A second such write would add a side. */
   readonly #shrinking = new Set<string>();
-  /** Writes that are answered, and not stored yet. */
+  /** Writes that are answered and not stored yet, and deletions of contents that their request did not keep. */
   readonly #committing = new Set<Promise<void>>();
   /** Bytes that went to the disk since the last reclaim. The store keeps even the deleted ones until then. */
   #written = 0;
@@ -204,10 +204,14 @@ export class StorageQuota {
         else reserved -= bytes;
       },
       hold: (blob) => held.push(blob),
-      end: (bytes, { isKept }) => {
+      keep: (bytes) => {
         this.#inFlightBytes -= bytes;
-        if (!isKept) this.#written += bytes;
       },
+      discard: (bytes, deleting) =>
+        this.#releaseAfter(deleting, () => {
+          this.#inFlightBytes -= bytes;
+          this.#written += bytes;
+        }),
       unreserve,
       release: () => {
         unreserve();
@@ -436,13 +440,14 @@ export class StorageQuota {
 
   /** A log acknowledges a write a moment before it is stored. The client does not wait for that. */
   #releaseAfterCommit(ids: readonly string[], release: () => void): () => void {
-    return () => {
-      const committing = this.#host.whenCommitted(ids);
-      if (committing === undefined) return release();
-      const released = committing.then(release, release);
-      this.#committing.add(released);
-      void released.then(() => this.#committing.delete(released));
-    };
+    return () => this.#releaseAfter(this.#host.whenCommitted(ids), release);
+  }
+
+  #releaseAfter(committing: Promise<void> | undefined, release: () => void): void {
+    if (committing === undefined) return release();
+    const released = committing.then(release, release);
+    this.#committing.add(released);
+    void released.then(() => this.#committing.delete(released));
   }
 
   #bytesMax(): number {

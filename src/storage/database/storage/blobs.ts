@@ -50,8 +50,10 @@ export interface BlobQuotaReservation {
   take(bytes: number): Promise<void>;
   /** Lets a content count as named, because a write is about to name it. */
   hold(blob: string): void;
-  /** Taken bytes have become a content of the database, or were deleted. */
-  end(bytes: number, outcome: { readonly isKept: boolean }): void;
+  /** Taken bytes have become a content of the database. */
+  keep(bytes: number): void;
+  /** Taken bytes count until their deletion is over. A write that needs their space waits for that. */
+  discard(bytes: number, deleting: Promise<void>): void;
 }
 
 export interface BlobStoreContext
@@ -558,14 +560,15 @@ export class IncomingBlob {
     throwIfRetired();
     quota?.hold(uploaded.blob);
     const reference = await finish(uploaded);
-    quota?.end(this.#taken, { isKept: true });
+    quota?.keep(this.#taken);
     return reference;
   }
 
-  async #discard(): Promise<void> {
-    await this.#upload.discard();
-    this.#context.quota?.end(this.#taken, { isKept: false });
+  #discard(): Promise<void> {
+    const deleting = this.#upload.discard();
+    this.#context.quota?.discard(this.#taken, deleting);
     this.#taken = 0;
+    return deleting;
   }
 
   /** Must be called at the end. Deletes the chunks unless the content was kept. */
