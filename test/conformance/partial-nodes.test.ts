@@ -202,10 +202,19 @@ test.concurrent(
       n3.node.databases.replication('inbox').region,
     ]);
     const counts = new Set<number>();
-    while (n3.node.databases.replication('notes').region === undefined || keptAt(n3).length > 0) {
-      counts.add(await firstEmbeddedCount(n3, 'notes'));
-      counts.add((await firstAnswer(n3, 'GET', '/notes')).body.doc_count);
-    }
+    const watch = async (count: () => Promise<number>) => {
+      for (let isOver = false; !isOver; await setTimeout(1)) {
+        const isInside = n3.node.databases.replication('notes').region !== undefined;
+        counts.add(await count());
+        isOver = isInside && keptAt(n3).length === 0;
+      }
+    };
+    // Each way to read has its own loop, because a read that waits for the region would hide what the others show meanwhile.
+    await Promise.all([
+      watch(() => firstEmbeddedCount(n3, 'notes')),
+      watch(async () => (await firstAnswer(n3, 'GET', '/notes')).body.doc_count),
+      watch(async () => (await firstAnswer(n3, 'GET', '/notes?consistency=eventual')).body.doc_count),
+    ]);
     expect([...counts]).toEqual([documents]);
     expect(await writing).toEqual([201, expect.any(String)]);
   },

@@ -1,5 +1,7 @@
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { openTestDatabases, writeDocument } from '../../../../test/support/memory-database.ts';
+import { failure } from '../../../core/errors/errors.ts';
 import { systemClock } from '../../../core/runtime/system-clock.ts';
 import type { ReplicationRequest } from '../../replicator/replication-request.ts';
 import { ReplacedReplicaMerger } from './replaced-replica-merger.ts';
@@ -33,6 +35,36 @@ test('documents of a deleted database do not move into a new one of its name', a
   movingIn.start();
   await movingIn.close();
   expect(moved).toEqual([{ kind: 'local', name: 'notes-local-2' }]);
+});
+
+test('a move is over only when this node has applied what the leader of its region has acknowledged', async () => {
+  const databases = await openTestDatabases();
+  const [strategy, incarnation] = ['multi-leader', 'a'.repeat(16)] as const;
+  const ofRegion = { strategy, reference: 1, identity: 'notes', region: 'n1#a' };
+  const notes = await databases.create('notes', { incarnation, replication: ofRegion });
+  const replication = { strategy, movesInto: 'notes', movesIntoIdentity: 'notes' };
+  await writeDocument(await databases.create('notes-local-1', { incarnation, replication }), 'own', {});
+  const moving = new ReplacedReplicaTracker(databases);
+  const unmergedAtBarriers: (string | undefined)[] = [];
+  vi.spyOn(notes, 'ensureFullCommit').mockImplementation(async () => {
+    await nextTick();
+    if (unmergedAtBarriers.push(moving.unmergedReplicaOf('notes')) === 1)
+      throw failure('service_unavailable', 'No leader is known.');
+  });
+  const add = vi.fn((_request, _origin, onEnd) => setImmediate(onEnd, { outcome: { kind: 'completed' } }));
+  const movingIn = new ReplacedReplicaMerger({
+    databases,
+    moving,
+    scheduler: { add, jobIdOf: () => '' } as never,
+    clock: systemClock,
+    log: { info: () => {}, warn: () => {}, error: () => {} },
+    onDefect: (error) => expect.fail(String(error)),
+  });
+  onTestFinished(() => movingIn.close());
+  movingIn.start();
+  await vi.waitUntil(() => !databases.has('notes-local-1'), { timeout: 20_000 });
+  expect(unmergedAtBarriers).toEqual(['notes-local-1', 'notes-local-1']);
+  expect(moving.unmergedReplicaOf('notes')).toBeUndefined();
 });
 
 test('many replicas move a few at a time, until all are gone', async () => {

@@ -6,6 +6,7 @@
  *     calendar-local-7f…  this node's own, of before: what the region lacks goes there, through its leader
  */
 
+import { TercetError } from '../../../core/errors/errors.ts';
 import { BackgroundTask, type NextTaskRun } from '../../../core/runtime/background-task.ts';
 import type { Logger } from '../../../core/runtime/logger.ts';
 import type { Clock } from '../../../core/runtime/ports.ts';
@@ -87,8 +88,9 @@ export class ReplacedReplicaMerger extends BackgroundTask {
     }
   }
 
-  async #ended(name: string, into: string, { outcome, report }: ReplicationJobResult): Promise<void> {
+  async #ended(name: string, into: string, { outcome: ofJob, report }: ReplicationJobResult): Promise<void> {
     const { clock, databases, log, moving } = this.#context;
+    const outcome = ofJob.kind === 'completed' ? await this.#awaitApplied(into) : ofJob;
     if (this.isClosed || outcome.kind === 'stopped' || moving.targetOf(name) === undefined) return;
     const refused = report?.history[0]?.doc_write_failures ?? 0;
     if (outcome.kind === 'completed') moving.recordOffered(name);
@@ -101,6 +103,18 @@ export class ReplacedReplicaMerger extends BackgroundTask {
     this.#retryAt.set(name, clock.monotonic() + (refused === 0 ? pollMs : retryMs));
     const reason = outcome.kind === 'failed' ? outcome.reason : `the region refuses ${refused} documents`;
     log.warn({ database: into, reason, keptAs: name }, 'documents of this node are not in the region yet');
+  }
+
+  /** A region's leader answers before this node has applied the documents. Reads here would miss writes that it has acknowledged. */
+  async #awaitApplied(into: string): Promise<ReplicationJobResult['outcome']> {
+    const { databases } = this.#context;
+    try {
+      if (databases.replication(into).region !== undefined) await databases.get(into).ensureFullCommit();
+      return { kind: 'completed' };
+    } catch (cause) {
+      if (!(cause instanceof TercetError)) throw cause;
+      return { kind: 'failed', fault: 'transient', reason: cause.reason };
+    }
   }
 }
 
