@@ -9,9 +9,9 @@ import type { RevisionId } from '../../src/core/document/graph/revision.ts';
 import { emptyRevisionGraph, isLeafRevision } from '../../src/core/document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf, looksLikeDerivedTombstone } from '../../src/core/document/graph/tree-projection.ts';
 import {
+  backdateHlcStamp,
   encodeHlcStampAuthor,
   type HlcStampAuthor,
-  hlcStampOfDeviceEdit,
   nextHlcTime,
 } from '../../src/core/document/hlc-stamp.ts';
 import type { ConflictResolution, ResolvableLeaf } from '../../src/core/document/merge/conflict-resolution.ts';
@@ -146,7 +146,7 @@ export class MergingReplica {
         .find((each) => bodies.has(each));
       const before = [...parents, ...(nearest ? [nearest] : [])].flatMap((each) => bodies.get(each)?.stamp ?? []);
       const isNew = nearest !== revision;
-      const stamp = ageMs !== undefined && isNew ? hlcStampOfDeviceEdit(arrival, { ageMs, deleted }, before) : arrival;
+      const stamp = ageMs !== undefined && isNew ? backdateHlcStamp(arrival, { ageMs, deleted }, before) : arrival;
       this.#write({ id, revision, parents, path, deleted, body: encodeUtf8(body), stamp }, () =>
         this.#storeFieldVersions(revision, fieldVersions, !isNew),
       );

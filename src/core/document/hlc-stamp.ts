@@ -110,17 +110,17 @@ export function editTimeOfHlcStamp(stamp: HlcStamp | undefined): number | undefi
 }
 
 /**
- * The stamp of a device's edit. The device tells how long ago it made the edit, and the node counts back on its own clock. So it does
- * no harm if the device's clock is wrong, unless somebody has set it since the edit.
+ * The stamp of a device's edit, or of a client's retry. The sender tells how long ago it made the edit, and the node counts back on its
+ * own clock. So it does no harm if the sender's clock is wrong, unless somebody has set it since the edit.
  *
  *     arrived at 1000, 300 ago    made from an edit of 500    →  700
  *                                 made from an edit of 710    →  just after 710: the clocks of nodes differ a little
- *     arrived a day after the edit that it was made from, two days ago    →  the time is not known
+ *     arrived a day after the edit that it was made from, two days ago    →  the stamp of the arrival
  *
- * @param arrival the stamp of a revision that arrives now, and was made at an unknown time
+ * @param arrival the stamp that the revision has without an age
  * @param before the stamps of revisions from which the edit was made
  */
-export function hlcStampOfDeviceEdit(
+export function backdateHlcStamp(
   arrival: HlcStamp,
   { ageMs, deleted }: { readonly ageMs: number; readonly deleted: boolean },
   before: readonly HlcStamp[],
@@ -130,8 +130,9 @@ export function hlcStampOfDeviceEdit(
     .reduce(laterHlcTime, earliestHlcTime);
   const madeMs = arrival.ms - ageMs;
   if (ageMs < 0 || madeMs < seen.ms - clockSkewMsMax) return arrival;
-  const deletion = deleted && ({ deletes: 'document', arrivedMs: arrival.ms } as const);
-  const node = encodeHlcStampAuthor({ ...parseHlcStampAuthor(arrival), isArrivalTime: false, ...deletion });
+  const author = parseHlcStampAuthor(arrival);
+  const deletion = deleted && { deletes: author.deletes ?? 'document', arrivedMs: arrival.ms };
+  const node = encodeHlcStampAuthor({ ...author, isArrivalTime: false, ...deletion });
   return { ...nextHlcTime(seen, madeMs), node };
 }
 

@@ -575,13 +575,14 @@ export class DatabaseClient<Body extends object> {
     if (!calls.mayBatch(database, 'write')) return writeAlone({ ...request, body }, options);
     // A multi-leader node fails the whole request while it cannot find the `_rev` of one row.
     const isRow = isPlain(document) && (_rev === undefined || calls.session.isSingleLeader(database));
+    const firstSentAtMs = performance.now();
     const batched = await batcher.write(database, _id, isRow ? body : undefined, options);
     const { left, login, response, row } = batched;
     const mayHaveArrived = batched.mayHaveArrived || row?.error === 'write_outcome_unknown';
     // Sent again, the write could come after a later one of its document, and succeed.
     if (row?.error === 'conflict' && !mayHaveArrived)
       throw new ConflictError(409, row.error, row.reason!, 'did_not_happen');
-    if (!row?.rev) return writeAlone({ ...request, body, login, mayHaveArrived }, left ?? options);
+    if (!row?.rev) return writeAlone({ ...request, body, login, mayHaveArrived, firstSentAtMs }, left ?? options);
     if (calls.options.strict) requireQuorum(row, response!);
     return row as Written;
   }

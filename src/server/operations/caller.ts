@@ -27,6 +27,8 @@ export interface Caller {
   readonly coordinatorKey: string | undefined;
   /** Whether an earlier attempt of this write may have arrived. The outcome of a refusal then speaks of all attempts. */
   readonly isRetry: boolean;
+  /** When the client sent this write first, by this node's clock, if it tells that. @throws TercetError `query_parse_error` */
+  readonly firstAttemptMs: number | undefined;
   /** Whether the call is too short to hold a document that needs time slices. */
   readonly hasShortArguments: boolean;
   newId(): string;

@@ -159,8 +159,19 @@ export function buildDocumentEdit(
   const contents = attachments.map(dropRevpos);
   const idempotencyKey = idempotencyKeyOf(caller, row?.index);
   const requestKey = row?.requestKey;
-  const author = caller.principal;
-  return { id, base, deleted, body, attachments: contents, user: author.name, idempotencyKey, requestKey, author };
+  const { firstAttemptMs, principal: author } = caller;
+  return {
+    id,
+    base,
+    deleted,
+    body,
+    attachments: contents,
+    user: author.name,
+    idempotencyKey,
+    requestKey,
+    firstAttemptMs,
+    author,
+  };
 }
 
 /** The edit decides in which generation a new content was written, whatever `revpos` the client sends. */

@@ -147,6 +147,8 @@ export interface DocumentEdit extends ValidatableWrite {
   readonly requestKey?: string | undefined;
   /** The last edit of this document by the same client, if the key names one; see client/documents/previous-writes.ts. */
   readonly follows?: RevisionId | undefined;
+  /** The time of the first attempt of a retried edit, by this node's clock, if the client tells it; see edit-stamps.ts. */
+  readonly firstAttemptMs?: number | undefined;
   /** The edit stands for a patch (patch-queue.ts). With `repeated`, `base` is the revision that an earlier attempt has made. */
   readonly patch?: 'new' | 'repeated' | undefined;
   /** Set by the database, which writes the edit again when its batch has left the state of its text to a thread. */

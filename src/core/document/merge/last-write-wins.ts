@@ -14,10 +14,10 @@
  *
  * So the outcome is a maximum, and it is the same in whatever order and grouping replicas meet the edits.
  *
- * The exception is a retry. It gives an edit a later time at a second node, which does not know what was made from it at the first.
- * Where both meet, the edit that was made from it wins (carried-edits.ts), and its merge gets the time just after the retry's. With its
- * own time it could lose to a third edit that loses to the retry, and replicas would go round these three for ever. So among the edits
- * between the two attempts, the order in which they meet may decide.
+ * The exception is a retry whose age is unknown or wrong. It gives an edit a later time at a second node, which does not know what was
+ * made from it at the first. Where both meet, the edit that was made from it wins (carried-edits.ts), and its merge gets the time just
+ * after the retry's. With its own time it could lose to a third edit that loses to the retry, and replicas would go round these three for
+ * ever. So among the edits between the two attempts, the order in which they meet may decide.
  *
  * A deletion takes part like an edit, unless it only ends one side of a conflict: see `deletes` in hlc-stamp.ts.
  */

@@ -42,6 +42,8 @@ export interface ClientLibraryRequest extends Call, FailoverRequest, Pick<HttpRe
   readonly query?: HttpRequestOptions['query'];
   readonly upload?: { readonly bytes: number; readonly content: () => HttpRequestContent };
   readonly idempotencyKey?: string | undefined;
+  /** When a keyed write was first sent, by `performance.now()`. The call sets it, and another call may go on from it. */
+  firstSentAtMs?: number | undefined;
   /** The node may answer although it is behind the session. */
   readonly mayBeOld?: boolean;
   /** The deadline is for each sign of life, not for the whole answer. */
@@ -223,8 +225,8 @@ export class ClientCallExecutor {
     request: ClientLibraryRequest,
     options: HttpRequestOptions,
   ): Promise<Answer> {
-    const { body, database = '', mayBeOld, mayHaveArrived, method = body ? 'POST' : 'GET', write } = request;
-    const query = write === 'keyed' && mayHaveArrived ? { ...request.query, retry: true } : request.query;
+    const { body, database = '', mayBeOld, method = body ? 'POST' : 'GET', write } = request;
+    const query = write === 'keyed' ? queryOfKeyedWrite(request) : request.query;
     const after = mayBeOld ? undefined : this.session.positionOf(database);
     const headers = { ...options.headers, ...(after && { 'tercet-after': after }) };
     const content = request.upload?.content ?? options.content;
@@ -278,4 +280,12 @@ export class ClientCallExecutor {
     );
     return this.#knowsKeys;
   }
+}
+
+/** Under `last-write-wins`, a retry without its age would count as a later edit, and could replace what was made from its first attempt. */
+function queryOfKeyedWrite(request: ClientLibraryRequest): HttpRequestOptions['query'] {
+  const nowMs = performance.now();
+  request.firstSentAtMs ??= nowMs;
+  const { firstSentAtMs, mayHaveArrived, query } = request;
+  return mayHaveArrived ? { ...query, retry: true, retry_age_ms: Math.floor(nowMs - firstSentAtMs) } : query;
 }

@@ -26,7 +26,7 @@ interface SocketRoute {
 }
 
 const ofReads = ['if_strategy', 'consistency', 'max_staleness_ms', 'r'];
-const ofWrites = ['if_strategy', 'ack', 'w', 'retry'];
+const ofWrites = ['if_strategy', 'ack', 'w', 'retry', 'retry_age_ms'];
 const found: SocketAnswer = { status: 200, headers: [] };
 
 export const socketRoutes: Readonly<Record<SocketOperationName, SocketRoute>> = {

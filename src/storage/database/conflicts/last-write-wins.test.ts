@@ -11,7 +11,7 @@ import {
   openTestDatabases,
 } from '../../../../test/support/memory-database.ts';
 import { deriveRevisionId, generationOf, revisionDigestOf } from '../../../core/document/graph/revision.ts';
-import { hlcStampOfDeviceEdit } from '../../../core/document/hlc-stamp.ts';
+import { backdateHlcStamp } from '../../../core/document/hlc-stamp.ts';
 import { sha256Digest128 } from '../../../core/runtime/digest.ts';
 import { systemClock } from '../../../core/runtime/system-clock.ts';
 import type { Database } from '../database.ts';
@@ -72,7 +72,7 @@ class Replicas {
   readonly nodes: Database[] = [];
   readonly retries = new Map<number, number>();
   nowMs = 1_800_000_000_000;
-  /** The requests to nodes, by the number of their edit. */
+  /** The requests to nodes, by the number of their edit, each with the time at which it was sent. */
   readonly #requests = new Map<number, DocumentEdit>();
   readonly #heard = new Map<Database, readonly number[]>();
   /** What each client has pulled, and its edit of that while it is away. */
@@ -111,18 +111,22 @@ class Replicas {
     this.#hear(node, [content.number]);
     const named = base?.deleted === false ? base.revision : undefined;
     const request = { ...documentEdit('plan', content, named, deleted), idempotencyKey: `edit ${content.number}` };
-    this.#requests.set(content.number, request);
+    this.#requests.set(content.number, { ...request, firstAttemptMs: this.nowMs });
     expect(await node.edit([request])).toMatchObject([{ kind: 'written' }]);
   }
 
-  /** Sends a request again to a node that has not heard of it, if there is one that the node can take. */
-  async retry(node: Database, choice: number): Promise<void> {
+  /**
+   * Sends a request again to a node that has not heard of it, if there is one that the node can take. The model knows nothing of a
+   * retry that tells its age, so that must change no outcome.
+   */
+  async retry(node: Database, choice: number, tellsAge = false): Promise<void> {
     const sides = sidesOf(leavesOf(node)).map(({ revision }) => revision);
     const possible = [...this.#requests].filter(([, { base }]) => base !== undefined && sides.includes(base));
     if (possible.length === 0) return;
     const [number, request] = possible[choice % possible.length]!;
-    expect(await node.edit([request])).toMatchObject([{ kind: 'written' }]);
-    this.retries.set(number, this.edits.length);
+    const sent = tellsAge ? request : { ...request, firstAttemptMs: undefined };
+    expect(await node.edit([sent])).toMatchObject([{ kind: 'written' }]);
+    if (!tellsAge) this.retries.set(number, this.edits.length);
     this.#hear(node, [number]);
   }
 
@@ -212,11 +216,12 @@ const copyStep = fc.record({
 });
 const compactStep = fc.record({ kind: fc.constant('compact' as const), node: nodeIndex });
 const retryStep = fc.record({ kind: fc.constant('retry' as const), node: nodeIndex, choice: fc.nat(2) });
+const saveStep = fc.record({ kind: fc.constant('save' as const), node: nodeIndex });
 const steps = (clients: readonly number[]) =>
   fc.array(
     fc.oneof(
       writeStep,
-      fc.record({ kind: fc.constant('save' as const), node: nodeIndex }),
+      saveStep,
       {
         weight: 3,
         arbitrary: fc.record({
@@ -239,8 +244,18 @@ const stepsWithRetries = fc
     fc.array(fc.oneof({ weight: 4, arbitrary: copyStep }, compactStep), { minLength: 2, maxLength: 8 }),
   )
   .map((phases) => phases.flat());
+const datedRetryStep = retryStep.map((step) => ({ ...step, kind: 'dated retry' as const }));
+const stepsWithDatedRetries = fc
+  .tuple(
+    fc.array(fc.oneof({ weight: 6, arbitrary: writeStep }, copyStep, datedRetryStep), { minLength: 3, maxLength: 8 }),
+    fc.array(fc.oneof({ weight: 3, arbitrary: datedRetryStep }, saveStep, copyStep, compactStep), {
+      minLength: 4,
+      maxLength: 12,
+    }),
+  )
+  .map((phases) => phases.flat());
 type Generated<Arbitrary> = Arbitrary extends fc.Arbitrary<infer Value> ? Value : never;
-type Steps = Generated<ReturnType<typeof steps> | typeof stepsWithRetries>;
+type Steps = Generated<ReturnType<typeof steps> | typeof stepsWithRetries | typeof stepsWithDatedRetries>;
 
 /** Clients with these numbers are devices. The others are like PouchDB. */
 const devices = [0, 1, 2];
@@ -254,6 +269,7 @@ async function play(replicas: Replicas, story: Steps, hasStamps = true): Promise
     if (step.kind === 'copy') await replicas.copy(step.links, hasStamps);
     else if (step.kind === 'write') await replicas.write(replicas.node(step.node), step.planned);
     else if (step.kind === 'retry') await replicas.retry(replicas.node(step.node), step.choice);
+    else if (step.kind === 'dated retry') await replicas.retry(replicas.node(step.node), step.choice, true);
     else if (step.kind === 'save') await replicas.saveUnchanged(replicas.node(step.node));
     else if (step.kind === 'visit')
       await replicas.visit(step.client, replicas.node(step.node), step.planned, devices.includes(step.client));
@@ -309,7 +325,18 @@ describe.each(['multi-leader', 'leaderless'])('the replicas of a %s database', (
     );
   });
 
-  it('let no retry replace the edits that were made from it', async () => {
+  it('show the latest edit after any retries that tell their age', async () => {
+    await fc.assert(
+      fc.asyncProperty(fc.integer({ min: 3, max: 6 }), stepsWithDatedRetries, async (count, story) => {
+        const { replicas, sides } = await afterStory(count, story);
+        const { deleted, number } = replicas.edits.at(-1)!;
+        expect(sides).toEqual(deleted ? [] : [number]);
+      }),
+      { numRuns: 4 * numRuns },
+    );
+  });
+
+  it('let no retry without an age replace the edits that were made from it', async () => {
     await fc.assert(
       fc.asyncProperty(fc.integer({ min: 3, max: 6 }), stepsWithRetries, async (count, story) => {
         const { replicas, sides } = await afterStory(count, story);
@@ -383,7 +410,7 @@ const bothWays = [
   [1, 0],
 ] as const;
 
-describe('a retried edit that a second node has merged', () => {
+describe('an edit that was retried without its age, and that a second node has merged', () => {
   /** Node 3 makes the edit 1, and node 0 the edit 2. After the steps, node 1 takes the retry of 2, and merges it with 1. */
   async function afterRetry(...steps: readonly (number | readonly [from: number, to: number])[]) {
     const { replicas, write } = await openStory(4);
@@ -560,6 +587,24 @@ it('deletes a merge whose sides were deleted at a node that had no rule yet', as
   expect(replicas.nodes.flatMap((node) => sidesOf(leavesOf(node)))).toEqual([]);
 });
 
+describe('the time of a retry that tells its age', () => {
+  const createdMs = 1_800_000_000_000;
+
+  it.each([
+    ['is that of its first attempt', 3_000, false, { ms: createdMs + 3_000, counter: 0, node: 'n0' }],
+    ['is after that of its parent', -3_000, false, { ms: createdMs, counter: 1, node: 'n0' }],
+    ['is now if it would be long before its parent', -61_000, false, { ms: createdMs + 9_000, counter: 0, node: 'n0' }],
+    ['is now if it would be in the future', 10_000, false, { ms: createdMs + 9_000, counter: 0, node: 'n0' }],
+    ['does not age its tombstone', 3_000, true, { ms: createdMs + 3_000, node: `n0#document@${createdMs + 9_000}` }],
+  ])('%s', async (_, sinceCreationMs, deleted, stamp) => {
+    const { replicas } = await openStory(1);
+    const [node, firstAttemptMs] = [replicas.node(0), createdMs + sinceCreationMs];
+    replicas.nowMs += 9_000;
+    await node.edit([{ ...documentEdit('plan', {}, leavesOf(node)[0]!.revision, deleted), firstAttemptMs }]);
+    expect(leavesOf(node)).toMatchObject([{ stamp }]);
+  });
+});
+
 describe("the time of a device's edit", () => {
   const arrival = { ms: 1_000_000, counter: 0, node: '>n1/ann' };
 
@@ -581,7 +626,7 @@ describe("the time of a device's edit", () => {
 
   it('does not make its tombstone old enough to be forgotten', async () => {
     const database = await openLeaderlessDatabase({ resolver: 'last-write-wins' });
-    const stamp = hlcStampOfDeviceEdit(arrival, { ageMs: 900_000, deleted: true }, []);
+    const stamp = backdateHlcStamp(arrival, { ageMs: 900_000, deleted: true }, []);
     await database.insert([{ ...arrivalOf('plan', 1, ['a'.repeat(32)], {}, true), stamp }]);
     const { dead } = await database.leaderless!.tombstones({ after: 0, through: 1, limit: 1 });
     expect([stamp.ms, dead[0]?.deletedAtMs]).toEqual([100_000, arrival.ms]);

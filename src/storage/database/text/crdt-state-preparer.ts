@@ -121,6 +121,7 @@ export function* attachCrdtPreparerToEdits(
       author,
       passed,
       sides,
+      firstAttemptMs: edit.firstAttemptMs,
       patch: edit.patch,
       states,
     };

@@ -30,13 +30,7 @@ import {
 } from '../../../core/document/graph/revision-graph.ts';
 import { addRevisionPath } from '../../../core/document/graph/revision-path.ts';
 import { looksLikeDerivedTombstone } from '../../../core/document/graph/tree-projection.ts';
-import {
-  compareHlcStamps,
-  type HlcStamp,
-  hlcStampOfDeviceEdit,
-  isValidHlcStamp,
-  mergeHlcStamps,
-} from '../../../core/document/hlc-stamp.ts';
+import { backdateHlcStamp, type HlcStamp, isValidHlcStamp, mergeHlcStamps } from '../../../core/document/hlc-stamp.ts';
 import { revisionDigestUnderRules } from '../../../core/document/merge/field-rule-flags.ts';
 import { assert, failure, TercetError } from '../../../core/errors/errors.ts';
 import { decideRevisionQuarantine } from '../../../core/leaderless/graves.ts';
@@ -57,6 +51,7 @@ import type { QuarantinedRevival } from '../leaderless/quarantine.ts';
 import type { DocumentEdit, EditOutcome, KeepAttachmentEdit, ReplicatedRevision } from '../model.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
 import { tombstoneOfStemmedLeaf } from '../storage/stemmed-revisions.ts';
+import { findRepeatedRecord, stampsOfRevisions, stampUnderLastWriteWins } from './edit-stamps.ts';
 import {
   buildRevisionFromEdit,
   findIdempotentEditOutcome,
@@ -77,7 +72,6 @@ import {
   storeNewRevision,
   storeWinnerInDocumentHead,
 } from './store-revision.ts';
-import { findRepeatedRecord } from './unchanged-edits.ts';
 import { retryAfterValidationOutcome } from './validation-pending.ts';
 import type { WriteBatch } from './write-batch.ts';
 import { writeCostOfDocument, writeCostWeights } from './write-batch-cost.ts';
@@ -150,34 +144,16 @@ export function applyDocumentEdit(batch: WriteBatch, edit: DocumentEdit, setting
     spendPass(batch, head, writeCostWeights.comparedRevision);
     return failed(edit.id, tooLong);
   }
-  const mayRepeat = head !== undefined && parents.length === 1 && !edit.deleted && isLastWriteWins(batch, settings);
-  const repeated = mayRepeat ? findRepeatedRecord(batch, head, parents[0]!, { attachments: stubs, body }) : undefined;
-  const stamp = repeated
-    ? repeated.stamp
-    : batch.newStamp(edit.deleted ? deleterOf(batch, edit, { head, graph: grown.graph }, settings) : edit);
+  // A deletion that is made under another rule says nothing of its meaning. So a later change of the rule deletes no document.
+  const stamp = isLastWriteWins(batch, settings)
+    ? stampUnderLastWriteWins(batch, edit, { head, graph: grown.graph, made })
+    : batch.newStamp(edit);
   const record = { attachments: stubs, body, stamp };
   const author = { digest: settings.digest, isRepeatable: isRepeatableEdit(batch, edit), follows: edit.follows };
   const fieldVersions = fieldVersionsForNewEdit(batch, { head, graph: grown.graph, revision, record }, author);
   storeNewRevision(batch, edit.id, head, grown.graph, { revision, record, fieldVersions, isOfClient: true }, settings);
   resolveSiblingsInBatch(batch, edit.id, settings);
   return { kind: 'written', id: edit.id, revision };
-}
-
-/** A deletion that is made under another rule says nothing of its meaning. So a later change of the rule deletes no document. */
-function deleterOf(
-  batch: WriteBatch,
-  { user }: DocumentEdit,
-  { graph, head }: { readonly graph: RevisionGraph; readonly head: DocumentHead | undefined },
-  settings: RevisionWriteSettings,
-) {
-  if (!isLastWriteWins(batch, settings)) return { user };
-  // Another merge of the deleted winner's edit is no side, because the rule was about to end it.
-  const repeatsWinner = (revision: RevisionId) => {
-    const stamp = head && revision !== head.winner && findRepeatedRecord(batch, head, revision, head)?.stamp;
-    return stamp && head.stamp && compareHlcStamps(stamp, head.stamp) === 0;
-  };
-  const leavesNoSide = graph.leaves.every(({ deleted, revision }) => deleted || repeatsWinner(revision));
-  return { user, deletes: leavesNoSide ? 'document' : 'side' } as const;
 }
 
 /** Applies edits one after the other. Each sees the revisions of those before it, and how siblings were resolved. */
@@ -357,15 +333,9 @@ function originStamp(
 ): HlcStamp | undefined {
   const { ageMs, deleted, parents = [], path, stamp } = arrival;
   if (stamp === undefined || ageMs === undefined) return stamp;
-  const before: HlcStamp[] = [];
-  if (head !== undefined) {
-    const [nearest] = storedAncestors(head, path);
-    for (const revision of new Set(nearest!.isOfAncestor ? [nearest!.revision, ...parents] : parents)) {
-      const earlier = readUnlessDamaged(() => readRevisionBodyInBatch(batch, head, revision))?.stamp;
-      if (earlier !== undefined) before.push(earlier);
-    }
-  }
-  return hlcStampOfDeviceEdit(stamp, { ageMs, deleted }, before);
+  const [nearest] = head === undefined ? [] : storedAncestors(head, path);
+  const before = nearest?.isOfAncestor ? [nearest.revision, ...parents] : parents;
+  return backdateHlcStamp(stamp, { ageMs, deleted }, stampsOfRevisions(batch, head, before));
 }
 
 /**
