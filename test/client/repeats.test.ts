@@ -1,6 +1,6 @@
 /** Answers that a healthy node of this version does not give, and behaviour on which existing programs rely. */
 
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { ConflictError, connect, QuorumError, RequestError, TercetError } from '../../src/sdk/client/client.ts';
 import { openTestCluster } from '../../src/testing.ts';
@@ -29,6 +29,21 @@ it('repeats a write that may have arrived only where keys are known', async () =
   await expect(answering('Apache', ['lost', status(201)]).add({})).rejects.toMatchObject({
     writeOutcome: 'unknown',
   });
+});
+
+it('counts the age of a retry from the first attempt that may have arrived', async () => {
+  let nowMs = 0;
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
+  onTestFinished(() => clock.mockRestore());
+  const [answers, ages] = [[status(429), undefined, undefined, status(201)], [] as (string | null)[]];
+  async function fetch(url: unknown) {
+    if (String(url).endsWith('/')) return Response.json({ vendor: { name: 'Tercet' } });
+    ages.push(new URL(String(url)).searchParams.get('retry_age_ms'));
+    nowMs += 1_000;
+    return answers.shift() ?? Promise.reject(new TypeError('lost'));
+  }
+  await connect({ fetch }).database('notes').add({});
+  expect(ages).toEqual([null, null, '1000', '2000']);
 });
 
 it('does not take the refusal of a repeat for the outcome of the write', async () => {

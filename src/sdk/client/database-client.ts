@@ -575,9 +575,8 @@ export class DatabaseClient<Body extends object> {
     if (!calls.mayBatch(database, 'write')) return writeAlone({ ...request, body }, options);
     // A multi-leader node fails the whole request while it cannot find the `_rev` of one row.
     const isRow = isPlain(document) && (_rev === undefined || calls.session.isSingleLeader(database));
-    const firstSentAtMs = performance.now();
     const batched = await batcher.write(database, _id, isRow ? body : undefined, options);
-    const { left, login, response, row } = batched;
+    const { firstSentAtMs, left, login, response, row } = batched;
     const mayHaveArrived = batched.mayHaveArrived || row?.error === 'write_outcome_unknown';
     // Sent again, the write could come after a later one of its document, and succeed.
     if (row?.error === 'conflict' && !mayHaveArrived)

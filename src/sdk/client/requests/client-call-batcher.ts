@@ -25,14 +25,13 @@ const rowLengthMax = 16_384;
 const timeLeftMin = 0.99;
 
 /** The share of one call in an answer. Without `row`, the call has to go alone. */
-interface BatchedResult<Row> {
+interface BatchedResult<Row> extends Pick<ClientLibraryRequest, 'firstSentAtMs' | 'mayHaveArrived'> {
   readonly row?: Row;
   /** The time that the call has left, if a request was sent or its token keeps it out of one. */
   readonly left?: Call | undefined;
   /** The token of the call, if the client has asked for it. A shared request may have renewed it. */
   readonly login?: AuthHeaderAcrossRetries | undefined;
   readonly response?: NodeResponse | undefined;
-  readonly mayHaveArrived?: boolean | undefined;
 }
 
 interface Batch {
@@ -144,13 +143,13 @@ export class ClientCallBatcher {
       const answer = await this.#calls.json<unknown[] & { rows?: unknown[] }>(request, (_, whole) => {
         response = whole;
       });
-      const { login, mayHaveArrived } = request;
-      return { row: answer.rows ?? answer, response, left: left(), login, mayHaveArrived };
+      const { firstSentAtMs, login, mayHaveArrived } = request;
+      return { row: answer.rows ?? answer, response, left: left(), login, mayHaveArrived, firstSentAtMs };
     } catch (error) {
-      const { mayHaveArrived } = request;
+      const { firstSentAtMs, mayHaveArrived } = request;
       // A document that cannot be parsed refuses the whole request, and so may a proxy. A 400 was the answer to earlier attempts, too.
       if (error instanceof RequestError && (mayHaveArrived ? error.status === 400 : error.status <= 500))
-        return { left: left(), mayHaveArrived };
+        return { left: left(), mayHaveArrived, firstSentAtMs };
       throw error;
     }
   }

@@ -42,7 +42,7 @@ export interface ClientLibraryRequest extends Call, FailoverRequest, Pick<HttpRe
   readonly query?: HttpRequestOptions['query'];
   readonly upload?: { readonly bytes: number; readonly content: () => HttpRequestContent };
   readonly idempotencyKey?: string | undefined;
-  /** When a keyed write was first sent, by `performance.now()`. The call sets it, and another call may go on from it. */
+  /** The time of the first attempt of a keyed write that may have arrived, by `performance.now()`. It goes with `mayHaveArrived`. */
   firstSentAtMs?: number | undefined;
   /** The node may answer although it is behind the session. */
   readonly mayBeOld?: boolean;
@@ -285,7 +285,8 @@ export class ClientCallExecutor {
 /** Under `last-write-wins`, a retry without its age would count as a later edit, and could replace what was made from its first attempt. */
 function queryOfKeyedWrite(request: ClientLibraryRequest): HttpRequestOptions['query'] {
   const nowMs = performance.now();
-  request.firstSentAtMs ??= nowMs;
-  const { firstSentAtMs, mayHaveArrived, query } = request;
-  return mayHaveArrived ? { ...query, retry: true, retry_age_ms: Math.floor(nowMs - firstSentAtMs) } : query;
+  const { firstSentAtMs = nowMs, mayHaveArrived, query } = request;
+  if (mayHaveArrived) return { ...query, retry: true, retry_age_ms: Math.floor(nowMs - firstSentAtMs) };
+  request.firstSentAtMs = nowMs;
+  return query;
 }

@@ -603,6 +603,20 @@ describe('the time of a retry that tells its age', () => {
     await node.edit([{ ...documentEdit('plan', {}, leavesOf(node)[0]!.revision, deleted), firstAttemptMs }]);
     expect(leavesOf(node)).toMatchObject([{ stamp }]);
   });
+
+  it('is after all deletions that a creation finds', async () => {
+    const { replicas, write } = await openStory(2);
+    await write(0);
+    // The earlier tombstone has the longer history, so it becomes the parent.
+    for (const node of replicas.nodes) {
+      replicas.nowMs += 1_000;
+      await replicas.write(node, { side: 0, deleted: true });
+    }
+    await replicas.copy(bothWays);
+    await replicas.node(0).edit([{ ...documentEdit('plan', { number: 9 }), firstAttemptMs: replicas.nowMs - 500 }]);
+    await replicas.idle();
+    expect(sidesOf(leavesOf(replicas.node(0))).map(numberOf)).toEqual([9]);
+  });
 });
 
 describe("the time of a device's edit", () => {

@@ -27,7 +27,7 @@ interface EditedDocument {
 
 export function stampUnderLastWriteWins(
   batch: WriteBatch,
-  { deleted, firstAttemptMs, user }: DocumentEdit,
+  { base, deleted, firstAttemptMs, user }: DocumentEdit,
   edited: EditedDocument,
 ): HlcStamp | undefined {
   const { head, made } = edited;
@@ -38,7 +38,9 @@ export function stampUnderLastWriteWins(
   const stamp = batch.newStamp({ user, deletes: deleted ? meaningOfDeletion(batch, edited) : undefined });
   if (stamp === undefined || firstAttemptMs === undefined) return stamp;
   const ageMs = stamp.ms - firstAttemptMs;
-  return backdateHlcStamp(stamp, { ageMs, deleted }, stampsOfRevisions(batch, head, parents));
+  // A creation has one tombstone as its parent, and another one would delete it as soon as it is written.
+  const before = base === undefined && head ? head.graph.leaves.map(({ revision }) => revision) : parents;
+  return backdateHlcStamp(stamp, { ageMs, deleted }, stampsOfRevisions(batch, head, before));
 }
 
 function meaningOfDeletion(batch: WriteBatch, { graph, head }: EditedDocument): 'document' | 'side' {
