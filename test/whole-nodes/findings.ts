@@ -34,6 +34,8 @@ export const findings: Readonly<Record<string, string>> = {
     '852256140 invite:5038+1064 trespass:2600+2015 rebuild:3459+2294 grow:1371+9057',
   'the model misses a deletion whose undo is refused, because the nodes have forgotten the document':
     '225247321 undo-deletion:5100+9291 crash-after-batch:7297+5 pass-days:4393+3061',
+  'the operator never decides on the quarantine for which a switch waits':
+    '891626715 delete:4678+3446 pass-days:7911+3567 switch:4802+36 edit-fields:6340+2551',
   'a running backup fails for good after all nodes were replaced between two points':
     '249946479 capture:185+1326 restore-over-new:5069+380 replace-node:291+1067 replace-node:4014+39 replace-node:7640+3160',
   'a crash after the creation of a database loses its rule for conflicts': '26 rebuild:33+0',

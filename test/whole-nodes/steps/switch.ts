@@ -4,10 +4,13 @@ import { runSwitchStrategyCommand } from '../../../src/tools/cli/switch.ts';
 import { drawReplication, withFields } from '../layout.ts';
 import { BrokenPromise } from '../model/broken-promise.ts';
 import { Operator } from '../operator.ts';
+import { quarantineOf } from '../replicas.ts';
 import type { Step } from '../steps.ts';
 import { isOk, textOf, type World } from '../world.ts';
 
 const law = 'a switch ends';
+/** After this time, the operator looks why a switch has not ended. */
+const patienceMs = 30_000;
 
 export const step: Step = {
   weight: 3,
@@ -38,7 +41,12 @@ export const step: Step = {
 /** The command waits for as long as its switch takes. */
 function inTime<Result>(world: World, name: string, command: Promise<Result>): Promise<Result> {
   let complaint: string | undefined = `tercet switch ${name} does not end`;
-  world.eventually(law, async () => complaint).catch(world.fail);
+  const patientUntilMs = world.time.ranMs + patienceMs;
+  const look = async () => {
+    if (complaint !== undefined && world.time.ranMs > patientUntilMs) await discardQuarantine(world, name);
+    return complaint;
+  };
+  world.eventually(law, look).catch(world.fail);
   return command.finally(() => {
     complaint = undefined;
   });
@@ -48,6 +56,18 @@ async function expectNoSwitch(world: World, name: string): Promise<void> {
   for (const host of world.cluster.members)
     await world.eventually(law, async () => {
       const answer = await world.ask('admin', host, `GET /${name}/_replication`);
-      return isOk(answer) && answer.json.switch === undefined ? undefined : `${host.name} shows ${textOf(answer)}`;
+      if (isOk(answer) && answer.json.switch === undefined) return undefined;
+      await discardQuarantine(world, name);
+      return `${host.name} shows ${textOf(answer)}`;
     });
+}
+
+/** A switch waits for an admin to decide on these revisions, because only a leaderless replica can keep them. */
+async function discardQuarantine(world: World, name: string): Promise<void> {
+  const { documents } = world.databases.find((each) => each.name === name)!;
+  for (const revision of await quarantineOf(world, name)) {
+    documents.seeInQuarantine(revision);
+    const discard = [{ id: revision._id, rev: revision._rev }];
+    for (const host of world.cluster.members) await world.ask('admin', host, `POST /${name}/_quarantine`, { discard });
+  }
 }
