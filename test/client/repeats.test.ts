@@ -46,6 +46,19 @@ it('counts the age of a retry from the first attempt that may have arrived', asy
   expect(ages).toEqual([null, null, '1000', '2000']);
 });
 
+it.each([
+  ['retry=true&retry_age_ms=0', 201],
+  ['retry=true&retry_age_ms=1520.25', 201],
+  ['retry=true&retry_age_ms=1800000000000', 400],
+  ['retry=true&retry_age_ms=-1', 400],
+  ['retry_age_ms=5', 400],
+])('answers a write with %s by %i', async (query, code) => {
+  const name = `aged-${crypto.randomUUID()}`;
+  await connect(node).createDatabase(name);
+  const answer = await node.fetch(`/${name}/a?${query}`, { method: 'PUT', body: '{}' });
+  expect([answer.status, (await answer.text()).includes('`retry_age_ms`')]).toEqual([code, code === 400]);
+});
+
 it('does not take the refusal of a repeat for the outcome of the write', async () => {
   await expect(answering('Tercet', ['lost', status(403)]).add({})).rejects.toMatchObject({
     status: 403,

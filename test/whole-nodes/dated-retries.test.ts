@@ -2,6 +2,7 @@
 
 import { describe, expect, it } from 'vitest';
 import { connect, type Database } from '../../src/sdk/client/client.ts';
+import { orError, outcomeOf } from './edits.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
 import { admin } from './machines/cluster.ts';
 import type { World } from './world.ts';
@@ -25,6 +26,24 @@ function notesAt(world: World, nodes: readonly number[], fetch = world.fetchOf('
   return connect(urls, { credentials: admin, fetch, deadlineMs: 20 * pauseMs }).database('notes');
 }
 
+/** A client whose first write is stored at node 0, but not answered. It tries node 1 next. */
+function withLostAnswer(world: World, meanwhile: () => Promise<unknown>): Notes {
+  const { time } = world;
+  const send = world.fetchOf('admin');
+  let isLost = false;
+  const losing: typeof fetch = async (url, init) => {
+    const response = await send(url, init);
+    if (isLost || !new Headers(init?.headers).has('idempotency-key')) return response;
+    isLost = true;
+    await response.text();
+    await time.wait(pauseMs);
+    await meanwhile().catch(world.fail);
+    await time.wait(pauseMs);
+    throw new TypeError('lost');
+  };
+  return notesAt(world, [0, 1], losing);
+}
+
 /**
  * While the nodes are apart, node 0 takes the write, and its answer is lost. Node 1 takes the retry.
  * @returns what each node has when they have met again
@@ -39,19 +58,7 @@ async function afterRetry(
   await time.wait(pauseMs);
   const { _id, _rev } = (await notesAt(world, [0]).get('a'))!;
   const heal = network.cut(() => true);
-  const send = world.fetchOf('admin');
-  let isLost = false;
-  const losing: typeof fetch = async (url, init) => {
-    const response = await send(url, init);
-    if (isLost || !new Headers(init?.headers).has('idempotency-key')) return response;
-    isLost = true;
-    await response.text();
-    await time.wait(pauseMs);
-    await meanwhile().catch(world.fail);
-    await time.wait(pauseMs);
-    throw new TypeError('lost');
-  };
-  await write(notesAt(world, [0, 1], losing), { _id, _rev });
+  await write(withLostAnswer(world, meanwhile), { _id, _rev });
   expect((await notesAt(world, [1]).get('a'))?.by, 'node 1 has taken the retry').not.toBe('nobody');
   await afterwards?.();
   heal();
@@ -75,6 +82,18 @@ describe.each([{ strategy: 'multi-leader' }, { strategy: 'leaderless', r: 1, w: 
       expect(await afterRetry(world, writes[kind]!, { meanwhile })).toEqual(['rival', 'rival', 'rival']);
     }),
   );
+
+  it('refuses the retry of a creation that finds a later deletion', () =>
+    inWorld(async (world) => {
+      const other = notesAt(world, [1]);
+      const heal = world.network.cut(() => true);
+      const notes = withLostAnswer(world, async () => other.remove(await other.put({ _id: 'b', by: 'rival' })));
+      const outcome = await orError(notes.put({ _id: 'b', by: 'retry' }));
+      expect(outcomeOf(outcome)).not.toBe('refused');
+      heal();
+      await world.time.wait(2 * pauseMs);
+      for (const at of [0, 1, 2]) expect(await notesAt(world, [at]).get('b')).toBeUndefined();
+    }));
 
   it('keeps the edit that was made from the first attempt when somebody saves the retry unchanged', () =>
     inWorld(async (world) => {

@@ -16,7 +16,7 @@ import type { Database } from '../../../storage/database/database.ts';
 import type { DocumentReader } from '../../../storage/database/reading/overlay-reads.ts';
 import type { DatabaseWriteOptions } from '../../../storage/database/writing/write-path.ts';
 import type { Caller } from '../../operations/caller.ts';
-import { integerQueryParameter, parseQueryString, type QueryParameters } from '../input/query-parameters.ts';
+import { parseQueryString, type QueryParameters, retryAgeQueryParameter } from '../input/query-parameters.ts';
 import { parseRequestUrl } from '../input/request-url.ts';
 import type { RequestBodyMemoryLimiter } from '../memory/body-memory.ts';
 import type { CompressionLimiter } from '../memory/compression-limiter.ts';
@@ -243,7 +243,7 @@ export abstract class ClientExchange implements Caller {
   }
 
   get firstAttemptMs(): number | undefined {
-    const ageMs = this.isRetry ? integerQueryParameter(this.query, 'retry_age_ms') : undefined;
+    const ageMs = retryAgeQueryParameter(this.query);
     if (ageMs === undefined) return undefined;
     const { clock } = this.services;
     return clock.now() - (clock.monotonic() - this.startedAtMs) - ageMs;

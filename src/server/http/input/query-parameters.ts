@@ -93,6 +93,20 @@ export function integerQueryParameter(query: QueryParameters, name: string): num
   return number;
 }
 
+/** A year. It refuses a date that is sent in place of an age. */
+const retryAgeMsMax = 365 * 86_400_000;
+
+export function retryAgeQueryParameter(query: QueryParameters): number | undefined {
+  const value = query.get('retry_age_ms');
+  if (value === undefined) return undefined;
+  if (query.get('retry') === 'true' && /^\d+(\.\d+)?$/.test(value) && Number(value) <= retryAgeMsMax)
+    return Number(value);
+  throw failure(
+    'query_parse_error',
+    '`retry_age_ms` needs `retry=true`, and is the milliseconds since the first attempt: 0 to a year.',
+  );
+}
+
 const parsedKeys = new WeakMap<QueryParameters, readonly unknown[]>();
 
 /** Adds `keys` that are parsed already: writing 100,000 of them as text and reading them again would hold up the node. */

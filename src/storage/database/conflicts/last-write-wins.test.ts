@@ -593,7 +593,7 @@ describe('the time of a retry that tells its age', () => {
   it.each([
     ['is that of its first attempt', 3_000, false, { ms: createdMs + 3_000, counter: 0, node: 'n0' }],
     ['is after that of its parent', -3_000, false, { ms: createdMs, counter: 1, node: 'n0' }],
-    ['is now if it would be long before its parent', -61_000, false, { ms: createdMs + 9_000, counter: 0, node: 'n0' }],
+    ['is after a parent that seems far later', -61_000, false, { ms: createdMs, counter: 1, node: 'n0' }],
     ['is now if it would be in the future', 10_000, false, { ms: createdMs + 9_000, counter: 0, node: 'n0' }],
     ['does not age its tombstone', 3_000, true, { ms: createdMs + 3_000, node: `n0#document@${createdMs + 9_000}` }],
   ])('%s', async (_, sinceCreationMs, deleted, stamp) => {
@@ -604,7 +604,7 @@ describe('the time of a retry that tells its age', () => {
     expect(leavesOf(node)).toMatchObject([{ stamp }]);
   });
 
-  it('is after all deletions that a creation finds', async () => {
+  it('refuses a creation unless it is after all deletions', async () => {
     const { replicas, write } = await openStory(2);
     await write(0);
     // The earlier tombstone has the longer history, so it becomes the parent.
@@ -613,7 +613,12 @@ describe('the time of a retry that tells its age', () => {
       await replicas.write(node, { side: 0, deleted: true });
     }
     await replicas.copy(bothWays);
-    await replicas.node(0).edit([{ ...documentEdit('plan', { number: 9 }), firstAttemptMs: replicas.nowMs - 500 }]);
+    const create = (firstAttemptMs: number) =>
+      replicas.node(0).edit([{ ...documentEdit('plan', { number: 9 }), firstAttemptMs }]);
+    const deletedAtMs = replicas.nowMs;
+    replicas.nowMs += 1_000;
+    expect(await create(deletedAtMs - 500)).toMatchObject([{ error: { code: 'conflict' } }]);
+    expect(await create(deletedAtMs + 500)).toMatchObject([{ kind: 'written' }]);
     await replicas.idle();
     expect(sidesOf(leavesOf(replicas.node(0))).map(numberOf)).toEqual([9]);
   });

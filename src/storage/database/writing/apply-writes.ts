@@ -51,7 +51,7 @@ import type { QuarantinedRevival } from '../leaderless/quarantine.ts';
 import type { DocumentEdit, EditOutcome, KeepAttachmentEdit, ReplicatedRevision } from '../model.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
 import { tombstoneOfStemmedLeaf } from '../storage/stemmed-revisions.ts';
-import { findRepeatedRecord, stampsOfRevisions, stampUnderLastWriteWins } from './edit-stamps.ts';
+import { findRepeatedRecord, isCreationOvertaken, stampsOfRevisions, stampUnderLastWriteWins } from './edit-stamps.ts';
 import {
   buildRevisionFromEdit,
   findIdempotentEditOutcome,
@@ -107,7 +107,8 @@ export function prepareDocumentEdit(
   if (edit.idempotencyKey !== undefined || edit.sides !== undefined) spendPass(batch, head);
   const repeated = head && findIdempotentEditOutcome(batch, head, edit, settings);
   if (repeated !== undefined) return repeated;
-  const named = baseOf(head, edit);
+  const named =
+    isLastWriteWins(batch, settings) && isCreationOvertaken(batch, head, edit) ? 'conflict' : baseOf(head, edit);
   const isOvertaken = named === 'conflict' && edit.deleted && head !== undefined && edit.base !== undefined;
   const base = (isOvertaken && findLeafAutoMergedFromRevision(batch, head, edit.base, settings.digest)) || named;
   if (base === 'conflict') {

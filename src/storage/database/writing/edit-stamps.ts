@@ -27,7 +27,7 @@ interface EditedDocument {
 
 export function stampUnderLastWriteWins(
   batch: WriteBatch,
-  { base, deleted, firstAttemptMs, user }: DocumentEdit,
+  { deleted, firstAttemptMs, user }: DocumentEdit,
   edited: EditedDocument,
 ): HlcStamp | undefined {
   const { head, made } = edited;
@@ -37,10 +37,23 @@ export function stampUnderLastWriteWins(
   if (repeated !== undefined) return repeated.stamp;
   const stamp = batch.newStamp({ user, deletes: deleted ? meaningOfDeletion(batch, edited) : undefined });
   if (stamp === undefined || firstAttemptMs === undefined) return stamp;
-  const ageMs = stamp.ms - firstAttemptMs;
-  // A creation has one tombstone as its parent, and another one would delete it as soon as it is written.
-  const before = base === undefined && head ? head.graph.leaves.map(({ revision }) => revision) : parents;
-  return backdateHlcStamp(stamp, { ageMs, deleted }, stampsOfRevisions(batch, head, before));
+  const before = stampsOfRevisions(batch, head, parents);
+  const ageMs = stamp.ms - Math.max(firstAttemptMs, ...before.map(({ ms }) => ms));
+  return backdateHlcStamp(stamp, { ageMs, deleted }, before);
+}
+
+/**
+ * Whether a retried creation finds a deletion that came after its first attempt. It could count only as later than that deletion, and
+ * so as a second write beside the first attempt, which another node may have taken.
+ */
+export function isCreationOvertaken(
+  batch: WriteBatch,
+  head: DocumentHead | undefined,
+  { base, firstAttemptMs }: DocumentEdit,
+): boolean {
+  if (firstAttemptMs === undefined || base !== undefined || head?.deleted !== true) return false;
+  const tombstones = head.graph.leaves.map(({ revision }) => revision);
+  return stampsOfRevisions(batch, head, tombstones).some(({ ms }) => ms >= Math.floor(firstAttemptMs));
 }
 
 function meaningOfDeletion(batch: WriteBatch, { graph, head }: EditedDocument): 'document' | 'side' {
