@@ -7,6 +7,7 @@ import { Worker } from 'node:worker_threads';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { documentEdit, openTestDatabases } from '../../../test/support/memory-database.ts';
 import { TestClock } from '../../../test/support/test-clock.ts';
+import { failure } from '../../core/errors/errors.ts';
 import { systemClock } from '../../core/runtime/system-clock.ts';
 import { WorkerThread } from '../../core/runtime/thread.ts';
 import type { IndexDefinition, IndexRowQuery, IndexSnapshot } from '../../replication/services/indexes.ts';
@@ -231,6 +232,20 @@ describe('An index that no design document names', () => {
     await rowsAfter(48);
     expect(usedIn).not.toHaveBeenCalled();
   }, 60_000);
+
+  it('is looked for in the other databases while one is being replaced', async () => {
+    const usedIn = vi.fn(async (_: Database) => [byYear]);
+    const { database, databases, indexes } = await begin({ usedIn });
+    await databases.create('books');
+    await indexes.open(database, byYear, 'true');
+    usedIn.mockImplementationOnce(async () => {
+      const refusal = failure('service_unavailable', 'The database is being replaced.');
+      await database.retire(refusal);
+      throw refusal;
+    });
+    await indexes.removeUnused();
+    expect(usedIn.mock.calls.map(([{ name }]) => name)).toEqual(['films', 'books']);
+  });
 
   it('is removed when its database is gone', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'tercet-indexes-'));

@@ -97,8 +97,13 @@ export class IndexManager implements IndexService {
       for (const name of due) {
         if (!databases.has(name)) continue;
         const database = databases.get(name);
-        const kept = { database: indexedReplicaIdentityOf(database), definitions: await usedIn(database) };
-        await this.#request(database, { kind: 'keep', ...kept, nowMs, unusedMsMax });
+        try {
+          const kept = { database: indexedReplicaIdentityOf(database), definitions: await usedIn(database) };
+          await this.#request(database, { kind: 'keep', ...kept, nowMs, unusedMsMax });
+        } catch (error) {
+          // A replica that is being replaced or deleted refuses reads. Its successor becomes due when it opens.
+          if (!(error instanceof TercetError && database.isRetired)) throw error;
+        }
       }
       await this.#removeOfDeletedDatabases();
     } catch (error) {
