@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { connect, type Database } from '../../src/sdk/client/client.ts';
 import { orError, outcomeOf } from './edits.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
+import { losingFirstWrite } from './lost-write.ts';
 import { admin } from './machines/cluster.ts';
 import type { World } from './world.ts';
 
@@ -28,19 +29,12 @@ function notesAt(world: World, nodes: readonly number[], fetch = world.fetchOf('
 
 /** A client whose first write is stored at node 0, but not answered. It tries node 1 next. */
 function withLostAnswer(world: World, meanwhile: () => Promise<unknown>): Notes {
-  const { time } = world;
-  const send = world.fetchOf('admin');
-  let isLost = false;
-  const losing: typeof fetch = async (url, init) => {
-    const response = await send(url, init);
-    if (isLost || !new Headers(init?.headers).has('idempotency-key')) return response;
-    isLost = true;
-    await response.text();
-    await time.wait(pauseMs);
-    await meanwhile().catch(world.fail);
-    await time.wait(pauseMs);
-    throw new TypeError('lost');
-  };
+  const losing = losingFirstWrite(world, async (arrive) => {
+    await (await arrive()).text();
+    await world.time.wait(pauseMs);
+    await meanwhile();
+    await world.time.wait(pauseMs);
+  });
   return notesAt(world, [0, 1], losing);
 }
 

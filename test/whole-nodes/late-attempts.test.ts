@@ -4,6 +4,7 @@ import { expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
 import { ConflictError, connect, type Database } from '../../src/sdk/client/client.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
+import { losingFirstWrite } from './lost-write.ts';
 import { admin } from './machines/cluster.ts';
 import { Operator } from './operator.ts';
 import type { World } from './world.ts';
@@ -15,18 +16,6 @@ const increment = (now: { n: number } | undefined) => ({ n: (now?.n ?? 0) + 1 })
 
 function itemsOf(world: World, name: string, fetch = world.fetchOf('admin'), urls = world.cluster.urls): Items {
   return connect(urls, { credentials: admin, fetch, strict: true, together: true, deadlineMs: 120_000 }).database(name);
-}
-
-/** A `fetch` that hands its first write to `take`, and then fails. */
-function losingFirstWrite(world: World, take: (send: () => Promise<Response>) => Promise<unknown>): typeof fetch {
-  const send = world.fetchOf('admin');
-  let isLost = false;
-  return async (url, init) => {
-    if (isLost || !new Headers(init?.headers).has('idempotency-key')) return send(url, init);
-    isLost = true;
-    await take(() => send(url, { ...init, signal: null })).catch(world.fail);
-    throw new TypeError('lost');
-  };
 }
 
 const expectRefusal = (call: Promise<unknown>) => expect(call).rejects.toBeInstanceOf(ConflictError);
