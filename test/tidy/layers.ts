@@ -172,6 +172,7 @@ const layersByWing: Readonly<Record<Wing, Readonly<Record<string, readonly strin
     client: [],
     node: ['client'],
     worker: ['client'],
+    config: ['client'],
     tanstack: ['client'],
     'device/core': [],
     'device/ports': ['client', 'device/core'],
