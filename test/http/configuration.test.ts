@@ -143,3 +143,23 @@ test('a set-up that names an admin makes one', async () => {
   expect((await app.request('POST', '/_cluster_setup', setUp, root)).status).toBe(201);
   expect(await signIn('setter', 'up')).toBe(200);
 });
+
+test('the oldest version of an app is written, read and deleted', async () => {
+  const ask = async (method: string, path: string) =>
+    (await app.request(method, `/_node/_local/_config/app_version_min${path}`, undefined, root)).json;
+  expect(await ask('GET', '')).toEqual({});
+  expect((await write('app_version_min/shop', '2')).json).toBe('');
+  expect([await ask('GET', '/shop'), await ask('GET', '')]).toEqual(['2', { shop: '2' }]);
+  expect([await ask('DELETE', '/shop'), await ask('GET', '')]).toEqual(['2', {}]);
+});
+
+test.each([
+  ['shop', '0'],
+  ['shop', '1.5'],
+  ['shop', ''],
+  ['Shop', '2'],
+  ['a%2Fb', '2'],
+  ['a'.repeat(33), '2'],
+])('the app %s cannot have the oldest version %j', async (name, value) => {
+  expect((await write(`app_version_min/${name}`, value)).status).toBe(400);
+});

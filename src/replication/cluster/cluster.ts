@@ -202,6 +202,10 @@ export class ClusterNode extends RaftLeaderTracker implements ClusterServices {
     if (fields?._deleted) await this.#requireSetting('latestDeletion', hasPassedBefore);
   }
 
+  requireAppVersionSupport(): Promise<void> {
+    return this.#requireSetting('appVersionMin', false);
+  }
+
   #requireSetting(setting: GatedSetting, hasPassedBefore: boolean): Promise<void> {
     const { releases } = this.#context;
     assert(releases !== undefined, 'a node that takes requests knows the releases of its members');

@@ -15,7 +15,7 @@ export async function doAllPeersLogContents(releases: KnownReleases, peers: read
   return peers.every((peer) => releases.runsAtLeast(peer, '0.5.0') !== false);
 }
 
-/** The settings of databases that wait for a release on all nodes. */
+/** The settings that wait for a release on all nodes. */
 const gatedSettings = {
   // An older node gives two equal edits one id, so two votes would count as one.
   fields: { release: '0.5.0', subject: '`fields`' },
@@ -23,6 +23,8 @@ const gatedSettings = {
   singleLeaderMerges: { release: '0.6.0', subject: 'This resolver of a single-leader database' },
   // An older node would show a document that the others have deleted, until their merge arrives.
   latestDeletion: { release: '0.6.0', subject: 'The rule for `_deleted`' },
+  // An older node would go on serving the retired versions.
+  appVersionMin: { release: '0.6.0', subject: '`app_version_min`' },
 } as const;
 export type GatedSetting = keyof typeof gatedSettings;
 

@@ -14,8 +14,18 @@ export type Id = string & { readonly [kind]?: 'id' };
 /** A revision. Any text fits, but an id does not. */
 export type Rev = string & { readonly [kind]?: 'rev' };
 
+/** An app and its version. Further fields are ignored. */
+export interface AppVersion {
+  /** Up to 32 of a-z, 0-9, _ and -, with a letter first. */
+  readonly name: string;
+  /** A whole number from 1. */
+  readonly version: number;
+}
+
 /** The options of `connect`. */
 export interface ClientOptions {
+  /** Requests name this app, so that nodes can retire its old versions by the setting `app_version_min`. */
+  readonly app?: AppVersion | undefined;
   /** A name and password for Basic authentication. They may stand in an address instead. */
   readonly credentials?: { readonly name: string; readonly password: string };
   /** Signs in through an identity provider, in place of `credentials` and cookies. */

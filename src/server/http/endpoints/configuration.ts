@@ -1,12 +1,13 @@
 /**
  * Reads and writes CouchDB's `/_node/{name}/_config`, for the HTTP handlers in node-info.ts. Most settings come from
- * the node's options and are read-only. Admins, allowed origins and the settings for users can be written, as Fauxton
- * and set-up scripts do. Such a change is permanent and counts for all nodes of the cluster.
+ * the node's options and are read-only. Admins, allowed origins, the settings for users and the oldest versions of apps can
+ * be written, as Fauxton and set-up scripts do. Such a change is permanent and counts for all nodes of the cluster.
  */
 
 import { OptionsError } from '../../../core/config/config.ts';
 import { perUserSettingDefinitions } from '../../../core/config/per-user-settings.ts';
 import { failure, type TercetError } from '../../../core/errors/errors.ts';
+import { appNameRule, appVersionMinSection, isAppName, isAppVersion } from '../../../core/sync/app-versions.ts';
 import { defaultCorsSettings } from '../exchange/cors.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonBody } from '../exchange/request-body.ts';
@@ -52,12 +53,13 @@ export async function handleWriteConfigKey(exchange: HttpExchange, path: readonl
   const [section = '', name = '', ...below] = path;
   if (name === '' || below.length > 0) throw unknownSetting();
   const key = `${currentName(section)}/${name}`;
-  if (section !== 'admins') refuseUnwritable(exchange, key);
+  if (section !== 'admins' && section !== appVersionMinSection) refuseUnwritable(exchange, key);
   if (await forwardAdminRequestIfNotLeader(exchange, 'always')) return;
   const value = exchange.method === 'DELETE' ? undefined : textOf(await readJsonBody(exchange));
   const current = buildCouchConfigSections(exchange)[currentName(section)] ?? {};
   const before = Object.hasOwn(current, name) ? current[name] : '';
   if (section === 'admins') await exchange.services.access.admins?.write(name, value, exchange.audit);
+  else if (section === appVersionMinSection) await writeAppVersionMin(exchange, name, value);
   else await write(exchange, key, value);
   sendJsonResponse(exchange, 200, before);
 }
@@ -66,6 +68,15 @@ async function write({ audit, services }: HttpExchange, key: string, value: stri
   if (value !== undefined) check(key, value);
   const [section = '', name = ''] = key.split('/');
   await services.settings?.write([{ section, name, value }], audit);
+}
+
+async function writeAppVersionMin({ audit, services }: HttpExchange, name: string, value: string | undefined) {
+  if (!isAppName(name)) throw failure('bad_request', `The name of an app has ${appNameRule}.`);
+  if (value !== undefined) {
+    if (!isAppVersion(value)) throw failure('bad_request', 'The version of an app is a whole number from 1.');
+    await services.cluster?.requireAppVersionSupport();
+  }
+  await services.settings?.write([{ section: appVersionMinSection, name, value }], audit);
 }
 
 /** @throws TercetError `bad_request` */
@@ -114,6 +125,7 @@ export function buildCouchConfigSections(exchange: HttpExchange): Sections {
   const { credentials, headers, maxAgeSeconds, methods, origins } = cors ?? defaultCorsSettings;
   return {
     admins: Object.fromEntries(access.admins?.hashes() ?? []),
+    [appVersionMinSection]: Object.fromEntries(settings?.sections().get(appVersionMinSection) ?? []),
     chttpd: { enable_cors: String(cors !== undefined), max_http_request_size: String(limits.requestBodyBytesMax) },
     ...(userDatabases && { couch_peruser: userDatabases.section() }),
     couchdb: {
