@@ -353,7 +353,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
     new IndexManager({
       ...base,
       directory: machine.indexDirectory ?? (isInMemory ? undefined : join(dataDirectory, 'indexes')),
-      usedIn: listIndexDefinitionsInUse,
+      usedIn: (database) => listIndexDefinitionsInUse(sharing, database),
     }),
   );
   parts.add(new ErasureTask({ ...base, indexes, refreshReplica: leaderless.prepareErasure }));

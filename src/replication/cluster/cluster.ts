@@ -202,6 +202,10 @@ export class ClusterNode extends RaftLeaderTracker implements ClusterServices {
     if (fields?._deleted) await this.#requireSetting('latestDeletion', hasPassedBefore);
   }
 
+  requireTemplateIndexSupport(): Promise<void> {
+    return this.#requireSetting('templateIndexes', false);
+  }
+
   requireAppVersionSupport(): Promise<void> {
     return this.#requireSetting('appVersionMin', false);
   }

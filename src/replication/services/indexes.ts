@@ -101,6 +101,14 @@ export type ReducedViewRow =
   | { readonly key: unknown; readonly valueJson: string }
   | { readonly key: null; readonly error: string; readonly reason: string };
 
+/** A design document, stored or derived from a template. */
+export interface IndexDesign {
+  readonly id: string;
+  /** Changes with the body. */
+  readonly key: string;
+  readonly body: Uint8Array;
+}
+
 /** The indexes of one design document of one database. Queries pass the same list for as long as the document stays the same. */
 export type DesignDocumentIndexes = readonly IndexDefinition[];
 

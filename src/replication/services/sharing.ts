@@ -3,6 +3,7 @@
 import type { AuditTrail } from '../../core/runtime/audit-trail.ts';
 import type { Database } from '../../storage/database/database.ts';
 import type { SecurityObject } from '../../storage/database/model.ts';
+import type { IndexDesign } from './indexes.ts';
 import type { DocumentAccessHooks, Principal } from './node-services.ts';
 
 /** In ascending order: each right includes those before it. */
@@ -82,6 +83,8 @@ export interface DatabaseSharingServices {
   templateNames(): Promise<readonly string[]>;
   /** Undefined for a database that is not shared. */
   templateOf(database: string): string | undefined;
+  /** The views and indexes that a database has from its template. The list is the same object until the template changes. */
+  indexDesignsOf(database: string): readonly IndexDesign[] | 'unreadable' | undefined;
   /** Undefined for a database that is not shared, or has no title. */
   titleOf(database: string): string | undefined;
   /** Whether the name has a template, a maker and an id. */

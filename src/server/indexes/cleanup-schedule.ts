@@ -3,9 +3,9 @@
  * the periodic cleanup does not read a database that nobody uses.
  */
 
-import type { Databases } from '../../storage/database/databases.ts';
+import { type Databases, templatesDatabaseName } from '../../storage/database/databases.ts';
 
-/** A database is due at the start and after a write. It is due once more when the indexes that were unused then may be removed. */
+/** A database is due at the start, after a write, and after a change of the templates. It is due once more when the indexes that were unused then may be removed. */
 export class IndexCleanupSchedule {
   readonly #unusedMsMax: number;
   readonly #changed: Set<string>;
@@ -16,7 +16,9 @@ export class IndexCleanupSchedule {
   constructor(databases: Pick<Databases, 'names' | 'onUpdate'>, unusedMsMax: number) {
     this.#unusedMsMax = unusedMsMax;
     this.#changed = new Set(databases.names());
-    this.close = databases.onUpdate(({ name }) => this.add(name));
+    this.close = databases.onUpdate(({ name }) => {
+      for (const due of name === templatesDatabaseName ? databases.names() : [name]) this.add(due);
+    });
   }
 
   add(name: string): void {

@@ -2,6 +2,7 @@
 
 import { TercetError } from '../../core/errors/errors.ts';
 import type { RandomSource } from '../../core/runtime/ports.ts';
+import type { IndexDesign } from '../../replication/services/indexes.ts';
 import type { DocumentAccessHooks } from '../../replication/services/node-services.ts';
 import type {
   DatabaseSharingServices,
@@ -64,10 +65,11 @@ export class DatabaseSharing implements DatabaseSharingServices {
     const isDeleted = (person: string) => accountDeletionRevisionOf(person, context) !== undefined;
     this.changes = new LeaderSideSharingCommands({ ...context, index, isDeleted, templates });
     this.deletedAccountCleanup = new DeletedAccountCleanup({ ...context, index, changes: this.changes });
-    this.templateHooks = createSharingTemplateDocumentHooks(async (replication) => {
+    this.templateHooks = createSharingTemplateDocumentHooks(async ({ indexDesigns, replication }) => {
       const requested = replicationOf(replication);
       if (requested.fields) await context.cluster.requireFieldRuleSupport();
       await context.cluster.requireResolverSupport(requested);
+      if (indexDesigns.length > 0) await context.cluster.requireTemplateIndexSupport();
     });
     databases.onUpdate(({ name }) => {
       if (name === templatesDatabaseName) for (const watcher of this.#watchers) watcher();
@@ -182,11 +184,20 @@ export class DatabaseSharing implements DatabaseSharingServices {
 
   /** The function that a database has from its template. */
   inheritedBy(database: string): DatabaseTemplateValidationFunction {
+    const template = this.#templateOfDatabase(database);
+    if (template === undefined) return this.templateOf(database) === undefined ? undefined : 'missing';
+    return template === 'unreadable' ? 'missing' : template.design;
+  }
+
+  indexDesignsOf(database: string): readonly IndexDesign[] | 'unreadable' | undefined {
+    const template = this.#templateOfDatabase(database);
+    return template === 'unreadable' ? template : template?.indexDesigns;
+  }
+
+  #templateOfDatabase(database: string): DatabaseTemplate | 'unreadable' | undefined {
     const name = this.templateOf(database);
     if (name === undefined && !this.#mayHaveUserTemplate(database)) return undefined;
-    const template = this.#template(name ?? perUserDatabaseTemplateName);
-    if (template === undefined) return name === undefined ? undefined : 'missing';
-    return template === 'unreadable' ? 'missing' : template.design;
+    return this.#template(name ?? perUserDatabaseTemplateName);
   }
 
   /** A commit of `_users` must not read the settings, which it may be changing. */

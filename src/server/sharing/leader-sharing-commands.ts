@@ -70,6 +70,7 @@ export interface LeaderSideSharingCommandsContext {
     | 'deleteDatabase'
     | 'requireFieldRuleSupport'
     | 'requireResolverSupport'
+    | 'requireTemplateIndexSupport'
     | 'status'
   > & {
     readonly log: Pick<ClusterNode['log'], 'barrier' | 'requireLeading' | 'whenApplied'>;

@@ -1,13 +1,15 @@
 /**
  * Validates and caches the templates from which users create shared databases, for the sharing service. A template is a
- * design document of `_templates` with limits, replication settings and a validation function.
+ * design document of `_templates` with limits, replication settings, a validation function, views and indexes.
  */
 
 import { renderDocument } from '../../core/document/document.ts';
 import { isJsonObject, type JsonObject } from '../../core/document/json/json-values.ts';
 import { failure } from '../../core/errors/errors.ts';
 import { formatUnknownNameMessage } from '../../core/errors/nearest-name.ts';
+import { buildAppIndexDesigns } from '../../core/query/app-designs.ts';
 import { sha256Digest128 } from '../../core/runtime/digest.ts';
+import type { IndexDesign } from '../../replication/services/indexes.ts';
 import type { DocumentAccessHooks } from '../../replication/services/node-services.ts';
 import type { Database } from '../../storage/database/database.ts';
 import { type Databases, templatesDatabaseName } from '../../storage/database/databases.ts';
@@ -18,7 +20,7 @@ import { isDatabaseTemplateName, perUserDatabaseTemplateName } from './shared-da
 export const databaseTemplateDefaults = { bytesMax: 50_000_000, databasesMax: 20 };
 
 const prefix = '_design/';
-const commonFields = ['bytes_max', 'replication', 'validate_doc_update', 'language', 'lib'];
+const commonFields = ['bytes_max', 'replication', 'validate_doc_update', 'language', 'lib', 'views', 'indexes'];
 const creationFields = ['databases_max', 'creators'];
 
 export interface DatabaseTemplate {
@@ -30,16 +32,18 @@ export interface DatabaseTemplate {
   readonly creators: readonly string[] | undefined;
   /** Undefined for a template without a function. */
   readonly design: DesignDocumentText | undefined;
+  /** The design documents with the template's views and indexes. */
+  readonly indexDesigns: readonly IndexDesign[];
 }
 
-/** @param checkReplication rejects for settings with which no database can be created */
+/** @param checkSupport rejects for a template that this cluster cannot serve */
 export function createSharingTemplateDocumentHooks(
-  checkReplication: (replication: JsonObject) => Promise<void>,
+  checkSupport: (template: Omit<DatabaseTemplate, 'design'>) => Promise<void>,
 ): DocumentAccessHooks {
   return {
     async beforeEdit(edit, principal) {
       requireServerAdmin(principal);
-      if (edit._deleted !== true) await checkReplication(parseTemplate(edit).replication);
+      if (edit._deleted !== true) await checkSupport(parseTemplate(edit));
       return edit;
     },
     // The backup may be of a cluster with more nodes. The databases of the template still need its function.
@@ -74,7 +78,11 @@ function parseTemplate(document: JsonObject): Omit<DatabaseTemplate, 'design'> {
   if (creators !== undefined && !(Array.isArray(creators) && creators.every((role) => typeof role === 'string')))
     throw failure('bad_request', '`creators` must be a list of roles.');
   const databasesMax = countIn(document, 'databases_max') ?? databaseTemplateDefaults.databasesMax;
-  return { replication, bytesMax: countIn(document, 'bytes_max'), databasesMax, creators };
+  const indexDesigns = Object.entries(buildAppIndexDesigns(document)).map(([designId, design]) => {
+    const body = Buffer.from(JSON.stringify(design));
+    return { id: designId, key: `template ${sha256Digest128(body)}`, body };
+  });
+  return { replication, bytesMax: countIn(document, 'bytes_max'), databasesMax, creators, indexDesigns };
 }
 
 function countIn(document: JsonObject, name: string): number | undefined {

@@ -195,7 +195,10 @@ async function compactDatabase(exchange: HttpExchange, database: Database): Prom
 /** Deletes indexes that no design document uses. */
 export async function handleViewCleanup(exchange: HttpExchange, database: Database): Promise<void> {
   await readOptionalJsonBody(exchange);
-  await exchange.services.indexes?.cleanUp(database, await listIndexDefinitionsInUse(database));
+  await exchange.services.indexes?.cleanUp(
+    database,
+    await listIndexDefinitionsInUse(exchange.services.sharing, database),
+  );
   sendJsonResponse(exchange, 202, { ok: true });
 }
 

@@ -37,7 +37,7 @@ export async function handleQueryView(exchange: HttpExchange, database: Database
   const { segments } = exchange;
   const [, , design = '', , name, ...rest] = segments;
   if (name === undefined || (rest.length > 0 && rest.join('/') !== 'queries')) throw failure('not_found', 'missing');
-  const { allDefinitions, views } = await loadDesignDocumentViews(database, design);
+  const { allDefinitions, views } = await loadDesignDocumentViews(exchange, database, design);
   const view = views.get(name);
   if (view === undefined) throw failure('not_found', 'missing_named_view');
   const isOne = rest.length === 0;
@@ -63,7 +63,7 @@ export async function handleQueryView(exchange: HttpExchange, database: Database
 /** CouchDB has one index for a design document, Tercet one for each view. This shows the one furthest behind. */
 export async function handleViewIndexInfo(exchange: HttpExchange, database: Database): Promise<void> {
   const [, , name = ''] = exchange.segments;
-  const { definitions, language, views } = await loadDesignDocumentViews(database, name);
+  const { definitions, language, views } = await loadDesignDocumentViews(exchange, database, name);
   const indexes = indexesOf(exchange);
   const names = new Set(definitions.map((one) => JSON.stringify(one)));
   const running = indexes

@@ -39,6 +39,7 @@ import {
   parseIncomingDocument,
   writtenRevisionOrThrow,
 } from '../../operations/incoming-document.ts';
+import { templateDesignsOf } from '../../operations/index-designs.ts';
 import { checkRequestParameterSize, ownJsonField, requireJsonObject } from '../../operations/json-arguments.ts';
 import { canonicalizeLargeDocument } from '../../operations/large-documents.ts';
 import { limitSystemDocumentSize } from '../../operations/system-document-size.ts';
@@ -86,7 +87,7 @@ async function createIndex(exchange: HttpExchange, database: Database): Promise<
   const name = named ?? digest;
   const id = toDesignDocumentId(readStringField(body, 'ddoc') ?? digest);
   checkDocumentId(id, limits.documentIdBytesMax);
-  const indexes = await loadIndexesAfterWrites(database, id);
+  const indexes = await loadIndexesAfterWrites(exchange, database, id);
   const isThere = indexes.some((index) => index.design === id && index.name === name && isSameIndex(index, request));
   if (!isThere)
     await changeViews(exchange, database, id, (views) => ({ ...views, [name]: buildMangoIndexView(request) }));
@@ -120,9 +121,13 @@ async function parseCreateIndexRequest({ tenant }: HttpExchange, index: unknown)
 }
 
 /** Reads the indexes after recently acknowledged writes to the design document have become visible. */
-async function loadIndexesAfterWrites(database: Database, id: string): Promise<readonly StoredMangoIndex[]> {
+async function loadIndexesAfterWrites(
+  exchange: HttpExchange,
+  database: Database,
+  id: string,
+): Promise<readonly StoredMangoIndex[]> {
   await database.readable(id);
-  return loadMangoIndexes(database);
+  return loadMangoIndexes(exchange, database);
 }
 
 /** The same definition gets the same name on every node. */
@@ -138,7 +143,7 @@ export async function handleDeleteIndex(exchange: HttpExchange, database: Databa
   if (design === undefined || type !== 'json' || name === undefined || rest.length > 0)
     throw failure('not_found', 'missing');
   const id = toDesignDocumentId(design);
-  const indexes = await loadIndexesAfterWrites(database, id);
+  const indexes = await loadIndexesAfterWrites(exchange, database, id);
   if (!indexes.some((index) => index.design === id && index.name === name)) throw failure('not_found', 'missing');
   await changeViews(exchange, database, id, (views) => omitFields(views, [name]));
   sendJsonResponse(exchange, 200, { ok: true });
@@ -161,7 +166,7 @@ async function deleteDesigns(exchange: HttpExchange, database: Database): Promis
   for (const id of ids.map(toDesignDocumentId)) {
     await yieldIfTimeSliceOver(exchange.tenant);
     try {
-      const indexes = (await loadIndexesAfterWrites(database, id)).filter(({ design }) => design === id);
+      const indexes = (await loadIndexesAfterWrites(exchange, database, id)).filter(({ design }) => design === id);
       if (indexes.length === 0) throw failure('not_found', 'missing');
       const names = indexes.map(({ name }) => name);
       await changeViews(exchange, database, id, (views) => omitFields(views, names));
@@ -215,6 +220,8 @@ async function changeOnce(
   await database.readable(id);
   const present = database.read(id);
   const document = present.kind === 'found' ? present.document : undefined;
+  if (document === undefined && templateDesignsOf(exchange, database).some((design) => design.id === id))
+    throw failure('forbidden', `The database has ${id} from its template: change it there.`);
   const before =
     document === undefined
       ? { language: mangoDesignDocumentLanguage }

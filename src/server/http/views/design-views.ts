@@ -1,21 +1,22 @@
 /** Parses and caches the map/reduce views of design documents, for view queries and the clean-up of unused indexes. */
 
 import { isJsonObject, type JsonObject } from '../../../core/document/json/json-values.ts';
-import { failure } from '../../../core/errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import type {
   DesignDocumentIndexes,
   IndexDefinition,
+  IndexDesign,
   ReduceFunctionSource,
 } from '../../../replication/services/indexes.ts';
+import type { NodeServices } from '../../../replication/services/node-services.ts';
 import type { Database } from '../../../storage/database/database.ts';
-import type { DocumentRevision } from '../../../storage/database/model.ts';
-import { cacheKeyOfRevision } from '../../../storage/database/reading/revision-cache-key.ts';
+import type { Caller } from '../../operations/caller.ts';
 import {
   mangoDesignDocumentLanguage,
   mangoIndexDefinitionOf,
   parseMangoIndexFromView,
 } from '../../operations/find/index-documents.ts';
+import { listIndexDesigns, readIndexDesign, templateDesignsOf } from '../../operations/index-designs.ts';
 import { ownJsonField } from '../../operations/json-arguments.ts';
 
 export interface MapReduceView {
@@ -41,14 +42,17 @@ const designsMax = 100;
 const cache = new WeakMap<Database, Map<string, CachedDesign>>();
 
 /** @throws TercetError `not_found` */
-export async function loadDesignDocumentViews(database: Database, name: string): Promise<DesignDocumentViews> {
-  const outcome = database.read(`_design/${name}`);
-  if (outcome.kind !== 'found') throw failure('not_found', outcome.kind);
+export async function loadDesignDocumentViews(
+  caller: Caller,
+  database: Database,
+  name: string,
+): Promise<DesignDocumentViews> {
+  const design = readIndexDesign(database, templateDesignsOf(caller, database), `_design/${name}`);
   const designs = cache.get(database) ?? new Map<string, CachedDesign>();
   const before = designs.get(name);
-  const key = cacheKeyOfRevision(outcome.document);
+  const { key } = design;
   if (before?.key === key) return before.views;
-  const views = readViews(database, outcome.document);
+  const views = readViews(database, design);
   if (designs.size === designsMax) designs.clear();
   cache.set(database, designs.set(name, { key, views }));
   return views.catch((error: unknown) => {
@@ -57,18 +61,20 @@ export async function loadDesignDocumentViews(database: Database, name: string):
   });
 }
 
-export async function listIndexDefinitionsInUse(database: Database): Promise<readonly IndexDefinition[]> {
+/** The indexes of an unreadable template count as unused. That costs at most a new build, and an erasure need not wait for it. */
+export async function listIndexDefinitionsInUse(
+  sharing: NodeServices['sharing'],
+  database: Database,
+): Promise<readonly IndexDefinition[]> {
   const found: IndexDefinition[] = [];
-  const range = { startKey: '_design/', endKey: '_design0', inclusiveEnd: false, includeDocuments: true };
-  for await (const rows of database.allDocuments(range)) {
-    for (const { document } of rows)
-      if (document !== undefined) found.push(...(await readViews(database, document)).allDefinitions);
-  }
+  const ofTemplate = sharing?.indexDesignsOf(database.name) ?? [];
+  for await (const design of listIndexDesigns(database, ofTemplate === 'unreadable' ? [] : ofTemplate))
+    found.push(...(await readViews(database, design)).allDefinitions);
   return found;
 }
 
 /** A field of the wrong type counts as missing, because replicated design documents are not checked. */
-async function readViews(database: Database, { body, id }: DocumentRevision): Promise<DesignDocumentViews> {
+async function readViews(database: Database, { body, id }: IndexDesign): Promise<DesignDocumentViews> {
   await yieldIfTimeSliceOver(`database:${database.name}`);
   const design = JSON.parse(Buffer.from(body).toString()) as JsonObject;
   const language = typeof design.language === 'string' ? design.language : 'javascript';

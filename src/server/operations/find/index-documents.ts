@@ -17,10 +17,10 @@ import { failure, TercetError } from '../../../core/errors/errors.ts';
 import { idPlaceInIndex, type MangoIndex } from '../../../core/query/mango/planner.ts';
 import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import { TimeLimitedSelector } from '../../../core/selectors/time-limited-selector.ts';
-import type { DesignDocumentIndexes, IndexDefinition } from '../../../replication/services/indexes.ts';
+import type { DesignDocumentIndexes, IndexDefinition, IndexDesign } from '../../../replication/services/indexes.ts';
 import type { Database } from '../../../storage/database/database.ts';
-import { cacheKeyOfRevision } from '../../../storage/database/reading/revision-cache-key.ts';
 import type { Caller } from '../caller.ts';
+import { listIndexDesigns, templateDesignsOf } from '../index-designs.ts';
 import { ownJsonField, requireJsonObject } from '../json-arguments.ts';
 import { type MangoSortSpec, parseMangoSortSpec } from './request-fields.ts';
 
@@ -40,38 +40,35 @@ interface CachedDesign {
 interface CachedDesigns {
   /** The database's count of changes of design documents before they were read. */
   readonly designChanges: number;
+  readonly ofTemplate: readonly IndexDesign[];
   readonly designs: ReadonlyMap<string, CachedDesign>;
   readonly indexes: readonly StoredMangoIndex[];
 }
 
 const cache = new WeakMap<Database, CachedDesigns>();
 
-/** Sorted by design document and name. */
-export async function loadMangoIndexes(database: Database): Promise<readonly StoredMangoIndex[]> {
-  const { designChanges } = database;
+/** Sorted by design document and name, with those of the template last. */
+export async function loadMangoIndexes(caller: Caller, database: Database): Promise<readonly StoredMangoIndex[]> {
+  const [{ designChanges }, ofTemplate] = [database, templateDesignsOf(caller, database)];
   const before = cache.get(database);
-  if (before?.designChanges === designChanges) return before.indexes;
+  if (before?.designChanges === designChanges && before.ofTemplate === ofTemplate) return before.indexes;
   const now = new Map<string, CachedDesign>();
-  const range = { startKey: '_design/', endKey: '_design0', inclusiveEnd: false, includeDocuments: true };
-  for await (const rows of database.allDocuments(range)) {
-    for (const { document, id } of rows) {
-      if (document === undefined) continue;
-      const [design, key] = [before?.designs.get(id), cacheKeyOfRevision(document)];
-      now.set(id, design?.key === key ? design : toCachedDesign(key, await readIndexes(database, id)));
-    }
+  for await (const design of listIndexDesigns(database, ofTemplate)) {
+    const [{ id, key }, cached] = [design, before?.designs.get(design.id)];
+    now.set(id, cached?.key === key ? cached : toCachedDesign(key, await readIndexes(database, design)));
   }
   const indexes = [...now.values()].flatMap((design) => design.indexes);
-  cache.set(database, { designChanges, designs: now, indexes });
+  cache.set(database, { designChanges, ofTemplate, designs: now, indexes });
   return indexes;
 }
 
 /** The indexes for a request that looks at all of them in one step. @throws TercetError `forbidden` */
 export async function loadMangoIndexesWithinLimit(
-  { principal }: Caller,
+  caller: Caller,
   database: Database,
 ): Promise<readonly StoredMangoIndex[]> {
-  const indexes = await loadMangoIndexes(database);
-  if (indexes.length <= limits.databaseIndexesMax || principal.isAdmin) return indexes;
+  const indexes = await loadMangoIndexes(caller, database);
+  if (indexes.length <= limits.databaseIndexesMax || caller.principal.isAdmin) return indexes;
   const reason = `The database has more than ${limits.databaseIndexesMax} indexes (databaseIndexesMax). Delete some.`;
   throw failure('forbidden', reason, { limit: 'databaseIndexesMax' });
 }
@@ -85,16 +82,14 @@ function toCachedDesign(key: string, indexes: readonly StoredMangoIndex[]): Cach
   return { key, indexes, definitions: indexes.map(mangoIndexDefinitionOf) };
 }
 
-async function readIndexes(database: Database, design: string): Promise<readonly StoredMangoIndex[]> {
+async function readIndexes(database: Database, design: IndexDesign): Promise<readonly StoredMangoIndex[]> {
   await yieldIfTimeSliceOver(`database:${database.name}`);
-  const outcome = database.read(design);
-  if (outcome.kind !== 'found') return [];
-  const body = requireJsonObject(JSON.parse(Buffer.from(outcome.document.body).toString()));
+  const body = requireJsonObject(JSON.parse(Buffer.from(design.body).toString()));
   const views = ownJsonField(body, 'views');
   if (ownJsonField(body, 'language') !== mangoDesignDocumentLanguage || !isJsonObject(views)) return [];
   const indexes: StoredMangoIndex[] = [];
   for (const name of Object.keys(views).sort()) {
-    const index = await parseMangoIndexFromView(database, { design, name }, views[name]);
+    const index = await parseMangoIndexFromView(database, { design: design.id, name }, views[name]);
     if (index !== undefined) indexes.push(index);
   }
   return indexes;
