@@ -11,6 +11,7 @@ const help = `usage: tercet COMMAND [flags]
 
   serve      Run one node.
   dev        Run three nodes with sample data on this machine, and things to try.
+  push       Make a cluster match an app's tercet.config.ts.
   status     Show who leads a running cluster, and how far the others are.
   check      Compare the documents of all replicas, and repair an odd copy.
   promote    Make a node the leader.
@@ -34,6 +35,7 @@ Tercet is a replicated JSON document database that speaks CouchDB's HTTP API.
 const commands = {
   serve: async () => (await import('./tools/cli/serve.ts')).runServeCommand,
   dev: async () => (await import('./tools/cli/dev.ts')).runDevCommand,
+  push: async () => (await import('./tools/cli/push.ts')).runPushCommand,
   status: async () => (await import('./tools/cli/status.ts')).runStatusCommand,
   check: async () => (await import('./tools/cli/check.ts')).runCheckCommand,
   promote: async () => (await import('./tools/cli/promote.ts')).runPromoteLeaderCommand,

@@ -52,6 +52,7 @@ import { ReplicatorDatabaseMigration } from './replication/replicator/replicator
 import type { CompareDatabases } from './replication/services/replica-check.ts';
 import type { ReplicationStrategies } from './replication/services/strategy.ts';
 import { SingleLeaderStrategy } from './replication/single-leader/single-leader.ts';
+import { writtenQuotaOf } from './server/access/database-quotas.ts';
 import { DynamicClusterConfig } from './server/access/dynamic-settings.ts';
 import { BucketMaintenance } from './server/bucket/maintenance/bucket-maintenance.ts';
 import type { NodeBucket } from './server/bucket/node-bucket.ts';
@@ -358,7 +359,8 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   );
   parts.add(new ErasureTask({ ...base, indexes, refreshReplica: leaderless.prepareErasure }));
   databases.limitSizes({
-    bytesMax: (database) => sharing.bytesMax(database) ?? userDatabases.bytesMax(database),
+    bytesMax: (database) =>
+      writtenQuotaOf(written, database) ?? sharing.bytesMax(database) ?? userDatabases.bytesMax(database),
     indexBytes: (database, options) => indexes.bytesOf(database, options),
   });
   databases.inherit((database) => sharing.inheritedBy(database), access.findUser);

@@ -8,6 +8,7 @@ import type { ClusterStatusResponse } from './core/overview/status-responses.ts'
 import { findFreePorts } from './core/runtime/free-ports.ts';
 import { openNode, type TercetNode } from './node.ts';
 import { cloneKeyPairForSafeExport } from './server/access/key-pair.ts';
+import { createRunningNodeClient } from './tools/admin/running-node-client.ts';
 
 export interface TestClusterOptions
   extends Pick<
@@ -27,6 +28,8 @@ export interface TestClusterOptions
   > {
   /** The number of nodes, from 1 to 9. Default 3. */
   readonly nodes?: number;
+  /** The path of an app's `tercet.config.ts`, which the cluster gets as from `tercet push`. */
+  readonly config?: string;
 }
 
 /** Running nodes, as {@link openTestCluster} gives them. They hash passwords with few iterations, so that sign-ups are quick. */
@@ -58,7 +61,11 @@ const pollMs = 10;
  * await fetch(`${cluster.urls[1]}/orders`, { method: 'PUT' });
  * await cluster.close();
  */
-export async function openTestCluster({ nodes: count = 3, ...options }: TestClusterOptions = {}): Promise<TestCluster> {
+export async function openTestCluster({
+  config,
+  nodes: count = 3,
+  ...options
+}: TestClusterOptions = {}): Promise<TestCluster> {
   if (!Number.isInteger(count) || count < 1 || count > 9)
     throw new OptionsError(`A cluster for tests has 1 to 9 nodes, not ${count}.`);
   const urls = (await findFreePorts(0, count)).ports.map((port) => `http://127.0.0.1:${port}`);
@@ -78,6 +85,7 @@ export async function openTestCluster({ nodes: count = 3, ...options }: TestClus
     for (const [name, url] of Object.entries(peers))
       nodes.push(await openNode({ ...common, name, listen: new URL(url).host }));
     await untilReady(nodes, options);
+    if (config !== undefined) await pushConfig(config, urls, options);
     return { nodes, urls, close };
   } catch (error) {
     await close();
@@ -140,6 +148,28 @@ async function untilReady(nodes: readonly TercetNode[], { admins = {}, region }:
   if (region !== undefined && nodes.length > 1)
     for (const node of nodes) await untilOk(node, '/_cluster', {}, (status) => regionVoters(status) === nodes.length);
   for (const node of nodes) for (const path of ['/readyz', '/_users']) await untilOk(node, path);
+}
+
+async function pushConfig(file: string, urls: readonly string[], { admins = {} }: TestClusterOptions): Promise<void> {
+  // The compiler of config files takes time to load.
+  const app = await (await import('./tools/push/config-file.ts')).loadAppSpec(file);
+  const { pushApp } = await import('./tools/push/push-app.ts');
+  const [credentials] = Object.entries(admins).map(([name, password]) => ({ name, password }));
+  const progress = { print: () => undefined, show: () => undefined };
+  const push = (url: string, isDryRun: boolean) =>
+    pushApp(app, {
+      node: createRunningNodeClient(url, credentials && { credentials }),
+      progress,
+      isDryRun,
+      maySwitch: false,
+    });
+  await push(urls[0]!, false);
+  const deadline = performance.now() + readyMsMax;
+  for (const url of urls)
+    while ((await push(url, true)).changes > 0) {
+      if (performance.now() > deadline) throw new Error(`${url} did not get the settings of ${file}.`);
+      await sleep(pollMs);
+    }
 }
 
 function regionVoters(status: JsonResponse): number {

@@ -193,7 +193,7 @@ function fakeCluster({ name, group, databases, listeners, time }: Fake): Cluster
     releaseOf: (node) => group.releases?.[node],
     requireFieldRuleSupport: async () => {},
     requireResolverSupport: async () => {},
-    requireAppVersionSupport: async () => {},
+    requireSettingSupport: async () => {},
     doAllMembersRunAtLeast: () => true,
     createDatabase: async (database, choice) => {
       await databases.create(database, {

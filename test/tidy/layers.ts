@@ -203,7 +203,8 @@ const layersByWing: Readonly<Record<Wing, Readonly<Record<string, readonly strin
       'backup/points',
       'backup/restore',
     ],
-    dev: ['reporting', 'admin'],
+    push: ['reporting', 'admin'],
+    dev: ['reporting', 'admin', 'push'],
   },
 };
 

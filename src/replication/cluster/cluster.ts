@@ -202,12 +202,8 @@ export class ClusterNode extends RaftLeaderTracker implements ClusterServices {
     if (fields?._deleted) await this.#requireSetting('latestDeletion', hasPassedBefore);
   }
 
-  requireTemplateIndexSupport(): Promise<void> {
-    return this.#requireSetting('templateIndexes', false);
-  }
-
-  requireAppVersionSupport(): Promise<void> {
-    return this.#requireSetting('appVersionMin', false);
+  requireSettingSupport(setting: GatedSetting): Promise<void> {
+    return this.#requireSetting(setting, false);
   }
 
   #requireSetting(setting: GatedSetting, hasPassedBefore: boolean): Promise<void> {

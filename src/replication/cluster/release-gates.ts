@@ -27,6 +27,8 @@ const gatedSettings = {
   templateIndexes: { release: '0.6.0', subject: 'A template with `views` or `indexes`' },
   // An older node would go on serving the retired versions.
   appVersionMin: { release: '0.6.0', subject: '`app_version_min`' },
+  // An older node would take writes beyond the quota.
+  databaseQuota: { release: '0.6.0', subject: '`database_bytes_max`' },
 } as const;
 export type GatedSetting = keyof typeof gatedSettings;
 

@@ -422,8 +422,8 @@ export interface ClusterServices extends LeadershipServices {
   requireFieldRuleSupport(): Promise<void>;
   /** Checks in the same way whether a database may get this resolver. */
   requireResolverSupport(requested: RequestedReplication): Promise<void>;
-  /** Checks in the same way whether versions of an app may be retired. */
-  requireAppVersionSupport(): Promise<void>;
+  /** Checks in the same way whether a setting of the cluster may be written. */
+  requireSettingSupport(setting: 'appVersionMin' | 'databaseQuota'): Promise<void>;
   /** False also while the release of a member is unknown. */
   doAllMembersRunAtLeast(release: string): boolean;
   /** Runs on the leader only. @throws TercetError `not_found` */

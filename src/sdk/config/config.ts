@@ -41,7 +41,7 @@ interface Contents<Body> {
   validate?(document: Doc<Body> | undefined, old: Doc<Body> | undefined, user: Writer): string | undefined | void;
   /** Brings a document of an older shape into today's, for `validate` and `views`. Give it to devices and clients too. */
   upgrade?(document: Doc<Body>): Doc<Body>;
-  /** The quota of each database. 0 means none. Default: 50 MB for a template, and otherwise none. */
+  /** The quota of each database. 0 means none. Default: 50 MB, and none for a fixed database. */
   readonly bytesMax?: number;
   /** For a template: how many databases one person may create. Default 20. */
   readonly databasesMax?: number;

@@ -69,7 +69,7 @@ export class DatabaseSharing implements DatabaseSharingServices {
       const requested = replicationOf(replication);
       if (requested.fields) await context.cluster.requireFieldRuleSupport();
       await context.cluster.requireResolverSupport(requested);
-      if (indexDesigns.length > 0) await context.cluster.requireTemplateIndexSupport();
+      if (indexDesigns.length > 0) await context.cluster.requireSettingSupport('templateIndexes');
     });
     databases.onUpdate(({ name }) => {
       if (name === templatesDatabaseName) for (const watcher of this.#watchers) watcher();

@@ -70,7 +70,7 @@ export interface LeaderSideSharingCommandsContext {
     | 'deleteDatabase'
     | 'requireFieldRuleSupport'
     | 'requireResolverSupport'
-    | 'requireTemplateIndexSupport'
+    | 'requireSettingSupport'
     | 'status'
   > & {
     readonly log: Pick<ClusterNode['log'], 'barrier' | 'requireLeading' | 'whenApplied'>;

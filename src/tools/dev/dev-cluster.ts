@@ -49,6 +49,11 @@ export interface DevClusterOptions {
   readonly program: string;
 }
 
+interface RunningDevNodes {
+  readonly nodes: readonly DevNodeProcess[];
+  readonly directory: DevClusterDirectory;
+}
+
 export class DevCluster {
   readonly #options: DevClusterOptions;
   readonly #progress: CliProgressReporter;
@@ -65,8 +70,8 @@ export class DevCluster {
     this.#progress = progress;
   }
 
-  /** @throws OptionsError, NodeAdminRequestError */
-  async start(): Promise<DevClusterGuide> {
+  /** Starts the nodes, with the data of earlier starts. @throws OptionsError */
+  async start(): Promise<RunningDevNodes> {
     const [options, progress] = [this.#options, this.#progress];
     const names = Array.from({ length: options.count }, (_, index) => `n${index + 1}`);
     const directory = await openDirectory(options, names, progress);
@@ -77,6 +82,12 @@ export class DevCluster {
       pid: process.pid,
       nodes: nodes.map(({ name, url, pid }) => ({ name, url, pid })),
     });
+    return { nodes, directory };
+  }
+
+  /** Loads the sample data, and serves the example apps. @throws OptionsError, NodeAdminRequestError */
+  async addSamples({ directory, nodes }: RunningDevNodes): Promise<DevClusterGuide> {
+    const [options, progress] = [this.#options, this.#progress];
     const events = readSampleCalendar(builtFile('sample', 'calendar.ndjson.gz'), new Date().getFullYear());
     return {
       nodes,

@@ -1,6 +1,6 @@
 /**
  * Reads and writes CouchDB's `/_node/{name}/_config`, for the HTTP handlers in node-info.ts. Most settings come from
- * the node's options and are read-only. Admins, allowed origins, the settings for users and the oldest versions of apps can
+ * the node's options and are read-only. Admins, allowed origins, the settings for users, quotas and the oldest versions of apps can
  * be written, as Fauxton and set-up scripts do. Such a change is permanent and counts for all nodes of the cluster.
  */
 
@@ -8,6 +8,8 @@ import { OptionsError } from '../../../core/config/config.ts';
 import { perUserSettingDefinitions } from '../../../core/config/per-user-settings.ts';
 import { failure, type TercetError } from '../../../core/errors/errors.ts';
 import { appNameRule, appVersionMinSection, isAppName, isAppVersion } from '../../../core/sync/app-versions.ts';
+import { validateDatabaseName } from '../../../storage/database/databases.ts';
+import { databaseQuotaSection, isDatabaseQuota } from '../../access/database-quotas.ts';
 import { defaultCorsSettings } from '../exchange/cors.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonBody } from '../exchange/request-body.ts';
@@ -53,13 +55,14 @@ export async function handleWriteConfigKey(exchange: HttpExchange, path: readonl
   const [section = '', name = '', ...below] = path;
   if (name === '' || below.length > 0) throw unknownSetting();
   const key = `${currentName(section)}/${name}`;
-  if (section !== 'admins' && section !== appVersionMinSection) refuseUnwritable(exchange, key);
+  if (!['admins', appVersionMinSection, databaseQuotaSection].includes(section)) refuseUnwritable(exchange, key);
   if (await forwardAdminRequestIfNotLeader(exchange, 'always')) return;
   const value = exchange.method === 'DELETE' ? undefined : textOf(await readJsonBody(exchange));
   const current = buildCouchConfigSections(exchange)[currentName(section)] ?? {};
   const before = Object.hasOwn(current, name) ? current[name] : '';
   if (section === 'admins') await exchange.services.access.admins?.write(name, value, exchange.audit);
   else if (section === appVersionMinSection) await writeAppVersionMin(exchange, name, value);
+  else if (section === databaseQuotaSection) await writeDatabaseQuota(exchange, name, value);
   else await write(exchange, key, value);
   sendJsonResponse(exchange, 200, before);
 }
@@ -74,9 +77,19 @@ async function writeAppVersionMin({ audit, services }: HttpExchange, name: strin
   if (!isAppName(name)) throw failure('bad_request', `The name of an app has ${appNameRule}.`);
   if (value !== undefined) {
     if (!isAppVersion(value)) throw failure('bad_request', 'The version of an app is a whole number from 1.');
-    await services.cluster?.requireAppVersionSupport();
+    await services.cluster?.requireSettingSupport('appVersionMin');
   }
   await services.settings?.write([{ section: appVersionMinSection, name, value }], audit);
+}
+
+async function writeDatabaseQuota({ audit, services }: HttpExchange, name: string, value: string | undefined) {
+  validateDatabaseName(name);
+  if (name.startsWith('_')) throw failure('bad_request', 'A database of the system has no quota.');
+  if (value !== undefined) {
+    if (!isDatabaseQuota(value)) throw failure('bad_request', 'A quota is a whole number of bytes from 1.');
+    await services.cluster?.requireSettingSupport('databaseQuota');
+  }
+  await services.settings?.write([{ section: databaseQuotaSection, name, value }], audit);
 }
 
 /** @throws TercetError `bad_request` */
@@ -142,6 +155,7 @@ export function buildCouchConfigSections(exchange: HttpExchange): Sections {
       // Origins may be written while CORS is still switched off.
       origins: cors === undefined ? (written?.get('origins') ?? '') : origins.join(','),
     },
+    [databaseQuotaSection]: Object.fromEntries(settings?.sections().get(databaseQuotaSection) ?? []),
     vendor: { name: 'Tercet', version: node.version },
   };
 }
