@@ -5,7 +5,8 @@ RUN npm ci --ignore-scripts --no-audit --no-fund
 RUN npm run build
 # The image gets only the packages that a node needs, in the versions of the lock file.
 RUN npm ci --ignore-scripts --no-audit --no-fund --omit=dev --workspaces=false
-RUN mkdir -p image/bin \
+RUN mkdir -p image/bin image/examples \
+  && mv examples/tercet.config.ts image/examples \
   && mv dist node_modules package.json LICENSE NOTICE image \
   && chmod +x image/dist/src/main.js \
   && ln -s ../dist/src/main.js image/bin/tercet

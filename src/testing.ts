@@ -155,13 +155,10 @@ async function pushConfig(file: string, urls: readonly string[], { admins = {} }
   const app = await (await import('./tools/push/config-file.ts')).loadAppSpec(file);
   const { pushApp } = await import('./tools/push/push-app.ts');
   const [credentials] = Object.entries(admins).map(([name, password]) => ({ name, password }));
-  const progress = { print: () => undefined, show: () => undefined };
   const push = (url: string, isDryRun: boolean) =>
     pushApp(app, {
       node: createRunningNodeClient(url, credentials && { credentials }),
-      progress,
       isDryRun,
-      maySwitch: false,
     });
   await push(urls[0]!, false);
   const deadline = performance.now() + readyMsMax;

@@ -5,7 +5,9 @@ import type { Browser, BrowserContext, BrowserContextOptions, Page } from 'playw
 import { afterAll, afterEach, beforeAll, expect } from 'vitest';
 import { connect } from '../../src/sdk/client/client.ts';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';
+import { createRunningNodeClient } from '../../src/tools/admin/running-node-client.ts';
 import { serveExampleApps } from '../../src/tools/dev/example-apps.ts';
+import { pushExampleTemplates } from '../../src/tools/dev/sample-databases.ts';
 import { root } from '../end-to-end/build.ts';
 import { launchChromium, launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { makeExamples } from '../end-to-end/sample.ts';
@@ -74,11 +76,9 @@ export function openStage({ nodes = 1, users, needsWholeBrowser }: StageOptions 
       await request('PUT', `/${database}?strategy=multi-leader&resolver=${resolver}`);
       await request('PUT', `/${database}/_security`, { members: { names } });
     }
-    await request('PUT', '/_templates');
-    for (const [app, resolver] of Object.entries({ calendar: 'merge', memo: 'text', wiki: 'text' }))
-      await request('PUT', `/_templates/_design/${app}`, {
-        replication: { strategy: 'multi-leader', resolver },
-      });
+    await pushExampleTemplates(
+      createRunningNodeClient(cluster.urls.at(-1)!, { credentials: { name: 'admin', password } }),
+    );
   }
 
   /** Gives an empty tab. */

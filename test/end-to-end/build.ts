@@ -118,7 +118,7 @@ function compile(tree: string, unfinished: string, programs: readonly string[]):
     format: 'cjs',
     // Packages with files beside their code stay where these are.
     packages: 'bundle',
-    external: ['classic-level', 'quickjs-emscripten-core', '@jitl/*'],
+    external: ['classic-level', 'quickjs-emscripten-core', '@jitl/*', 'jiti'],
     define: { 'import.meta.url': 'bundleUrl' },
     banner: { js: "const bundleUrl = require('node:url').pathToFileURL(__filename).href;" },
   });

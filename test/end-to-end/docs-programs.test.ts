@@ -1,4 +1,4 @@
-/** The programs of the README, docs/apps/client.md and modelling.md, type-checked too, and the commands of docs/apps/http.md, as a reader types them. */
+/** The programs of the README, docs/apps/client.md, modelling.md and config.md, type-checked too, and the commands of docs/apps/http.md, as a reader types them. */
 
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -20,7 +20,8 @@ const manualPrograms = [
   'docs/apps/modelling.md',
 ].flatMap(programsIn);
 const readmeProgram = programsIn('README.md')[0]!;
-const programs = [...manualPrograms, readmeProgram];
+const configProgram = programsIn('docs/apps/config.md')[0]!;
+const programs = [...manualPrograms, readmeProgram, configProgram];
 
 const harness = openHarness();
 let directory: string;
@@ -53,6 +54,7 @@ function prepared(program: string): string {
   const local = program
     .replaceAll("from 'tercet/client'", "from '../../../src/sdk/client/client.ts'")
     .replaceAll("from 'tercet/device'", "from '../../../src/sdk/device/device.ts'")
+    .replaceAll("from 'tercet/config'", "from '../../../src/sdk/config/config.ts'")
     .replaceAll("from 'tercet/testing'", "from '../../../src/testing.ts'")
     .replaceAll("from 'tercet'", "from '../../../src/node.ts'");
   return [...urls].reduce((text, [shown, url]) => text.replaceAll(shown, url), local);
@@ -96,6 +98,12 @@ test('the program of the README prints what it says twice, and leaves no conflic
   const errand = { _id: expect.any(String), _rev: expect.any(String), title: 'Buy tea' };
   expect(rows.map(({ doc }) => doc)).toEqual([errand, errand]);
 }, 120_000);
+
+test('a cluster takes the config file of the manual', async () => {
+  const file = fileOf(programs.indexOf(configProgram) + 1);
+  const push = harness.run(['push', '--config', file, '--url', nodes[0]!.url]);
+  expect([await push.exited, push.output()]).toEqual([0, expect.stringContaining('create the template list')]);
+});
 
 test('the commands of docs/apps/http.md print what the page says', async () => {
   const blocks = readFileSync(join(root, 'docs/apps/http.md'), 'utf8').matchAll(/^```sh\n([\s\S]*?)^```/gm);

@@ -24,6 +24,11 @@ export function ignoreNotFound<Result>(response: Promise<Result>): Promise<Resul
   return undefinedOnHttpStatuses([404], response);
 }
 
+/** Resolves when the node has all of the cluster's log so far, because a read of a single-leader database is linearizable. */
+export async function waitUntilNodeIsCurrent(node: RunningNodeClient): Promise<void> {
+  await ignoreNotFound(requestJsonWithRetry(node, 'GET', '/_users'));
+}
+
 /** Undefined: there is no such database. */
 export function fetchDatabaseSecurity(node: RunningNodeClient, database: string): Promise<SecurityObject | undefined> {
   return ignoreNotFound(requestJsonWithRetry(node, 'GET', `${adminDatabaseUrlPath(database)}/_security`));

@@ -34,12 +34,7 @@ export function watchAppConfig(options: ConfigWatcherOptions): Promise<void> {
 async function pushAndReport({ file, progress, urls }: ConfigWatcherOptions, onFile: (path: string) => void) {
   try {
     const app = await loadAppSpec(file, onFile);
-    const { changes } = await pushApp(app, {
-      node: await findRunningNode(urls),
-      isDryRun: false,
-      maySwitch: false,
-      progress,
-    });
+    const { changes } = await pushApp(app, { node: await findRunningNode(urls), progress });
     progress.print(changes === 0 ? `The nodes match ${file}.` : `Applied ${file}.`);
   } catch (error) {
     if (!(error instanceof OptionsError || error instanceof NodeAdminRequestError)) throw error;

@@ -6,8 +6,7 @@
  */
 
 import { existsSync, realpathSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { delimiter, dirname, join } from 'node:path';
+import { delimiter, join } from 'node:path';
 import { OptionsError } from '../../core/config/config.ts';
 import { type FreePortSearchResult, findFreePorts } from '../../core/runtime/free-ports.ts';
 import { formatLogLineForTerminal } from '../../core/runtime/pino-logger.ts';
@@ -26,6 +25,7 @@ import { type DevClusterGuide, quoteShellArgument } from './guide.ts';
 import { checkDevProxyOptions, startDevLanProxy } from './lan-proxy.ts';
 import { type DevNodeProcess, startDevNodeProcess } from './node-process.ts';
 import { stopOrphanedDevNodes } from './orphaned-nodes.ts';
+import { packageFilePath, resolveModulePath } from './package-files.ts';
 import { readSampleCalendar } from './sample-data.ts';
 import { loadSampleDatabases } from './sample-databases.ts';
 
@@ -65,7 +65,8 @@ export class DevCluster {
       throw new OptionsError(
         'A region of two nodes takes no writes while one is away: use three, or leave out --region.',
       );
-    if (options.share !== undefined) checkDevProxyOptions({ address: options.share, directory: builtFile('examples') });
+    if (options.share !== undefined)
+      checkDevProxyOptions({ address: options.share, directory: packageFilePath('dist', 'examples') });
     this.#options = options;
     this.#progress = progress;
   }
@@ -88,12 +89,15 @@ export class DevCluster {
   /** Loads the sample data, and serves the example apps. @throws OptionsError, NodeAdminRequestError */
   async addSamples({ directory, nodes }: RunningDevNodes): Promise<DevClusterGuide> {
     const [options, progress] = [this.#options, this.#progress];
-    const events = readSampleCalendar(builtFile('sample', 'calendar.ndjson.gz'), new Date().getFullYear());
+    const events = readSampleCalendar(
+      packageFilePath('dist', 'sample', 'calendar.ndjson.gz'),
+      new Date().getFullYear(),
+    );
     return {
       nodes,
       ...(await loadSampleDatabases(nodes, events, progress)),
       ...(await startApps(options, nodes, directory)),
-      pouchdb: resolveFrom('pouchdb'),
+      pouchdb: resolveModulePath('pouchdb'),
       pouchdbData: join(directory.path, pouchdbSampleDirectoryName),
       executable: nodeProgram(),
       program: options.program,
@@ -144,7 +148,7 @@ async function startApps(
   data: DevClusterDirectory,
 ): Promise<Pick<DevClusterGuide, 'apps' | 'invitation'>> {
   const { ports } = await findFreePorts(port === 0 ? 0 : port + appsPortDistance, share ? 2 : 1);
-  const served = { directory: builtFile('examples'), nodes };
+  const served = { directory: packageFilePath('dist', 'examples'), nodes };
   const invitation =
     share &&
     (await startDevLanProxy({ ...served, port: ports[1]!, address: share, key: loadOrCreateDevProxyKey(data) }));
@@ -183,19 +187,4 @@ function nodeProgram(): string {
 
 function formatLogLine(line: string, name: string): string {
   return line.startsWith('{') ? formatLogLineForTerminal(line).trimEnd() : `${name}: ${line}`;
-}
-
-/** A file or folder that the build makes beside the program. */
-function builtFile(...names: readonly string[]): string {
-  const manifest = resolveFrom('tercet/package.json') ?? '';
-  return join(dirname(manifest), 'dist', ...names);
-}
-
-function resolveFrom(specifier: string): string | undefined {
-  try {
-    return createRequire(import.meta.url).resolve(specifier);
-  } catch {
-    // The package is optional, so it is normal that it is not installed.
-    return undefined;
-  }
 }

@@ -15,15 +15,14 @@ import {
   ignoreNotFound,
   requestJsonWithRetry,
 } from '../admin/database-requests.ts';
-import {
-  createRunningNodeClient,
-  type RunningNodeClient,
-  undefinedOnHttpStatuses,
-} from '../admin/running-node-client.ts';
+import { createRunningNodeClient, type RunningNodeClient } from '../admin/running-node-client.ts';
+import { defaultConfigFile, loadAppSpec } from '../push/config-file.ts';
+import { pushApp } from '../push/push-app.ts';
 import { formatCount } from '../reporting/counts.ts';
 import type { CliProgressReporter } from '../reporting/progress.ts';
 import type { DevClusterGuide } from './guide.ts';
 import type { DevNodeProcess } from './node-process.ts';
+import { packageFilePath } from './package-files.ts';
 import {
   type SampleCalendarEvent,
   sampleLedgerEntries,
@@ -37,7 +36,6 @@ import {
 const leaderWaitMs = 15_000;
 const pollMs = 100;
 const batchSize = 500;
-const appRules = { calendar: 'merge', memo: 'text', wiki: 'text' };
 
 /** Resolves when all nodes have the calendar. @throws NodeAdminRequestError */
 export async function loadSampleDatabases(
@@ -150,18 +148,25 @@ async function mergeTextsIn(node: RunningNodeClient, path: string): Promise<void
 
 /**
  * Lets people of the example apps have accounts, and share. A person who has signed in is no admin, so the sample databases are opened
- * to everybody. Templates and rights that somebody has changed stay. The cluster must have a leader.
+ * to everybody. Rights that somebody has changed stay. The cluster must have a leader.
  */
 export async function setUpExampleAppSharing(nodeUrl: string): Promise<void> {
   const node = createRunningNodeClient(nodeUrl);
-  for (const path of ['/_users', '/_templates']) await createDatabaseIfMissing(node, path);
-  for (const [app, resolver] of Object.entries(appRules)) {
-    const template = { replication: { strategy: 'multi-leader', resolver } };
-    await undefinedOnHttpStatuses([409], requestJsonWithRetry(node, 'PUT', `/_templates/_design/${app}`, template));
-  }
+  await createDatabaseIfMissing(node, '/_users');
+  await pushExampleTemplates(node);
   for (const name of ['calendar', 'notes', 'wiki']) {
     const security = await fetchDatabaseSecurity(node, name);
     if (isDeepStrictEqual({ names: [], ...security?.members }, { names: [], roles: ['_admin'] }))
       await requestJsonWithRetry(node, 'PUT', `/${name}/_security`, { ...security, members: {} });
   }
+}
+
+/** Here the apps' databases are multi-leader, so that people can try conflicts between nodes. */
+export async function pushExampleTemplates(node: RunningNodeClient): Promise<void> {
+  const app = await loadAppSpec(packageFilePath('examples', defaultConfigFile));
+  const templates = app.templates.map(({ document, name, replication: { fields, resolver } }) => {
+    const replication = { strategy: 'multi-leader', resolver, ...(fields !== undefined && { fields }) };
+    return { name, replication, document: { ...document, replication } };
+  });
+  await pushApp({ ...app, templates }, { node });
 }

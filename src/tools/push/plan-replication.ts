@@ -3,7 +3,12 @@
 import type { JsonObject } from '../../core/document/json/json-values.ts';
 import { ownerOfPerUserDatabase } from '../../server/per-user/ownership.ts';
 import { perUserDatabaseTemplateName, splitSharedDatabaseName } from '../../server/sharing/shared-database-names.ts';
-import { adminDatabaseUrlPath, ignoreNotFound, requestJsonWithRetry } from '../admin/database-requests.ts';
+import {
+  adminDatabaseUrlPath,
+  ignoreNotFound,
+  requestJsonWithRetry,
+  waitUntilNodeIsCurrent,
+} from '../admin/database-requests.ts';
 import {
   NodeAdminRequestError,
   type RunningNodeClient,
@@ -32,6 +37,7 @@ export async function planTemplateDatabases(
   onProgress: (done: number, all: number) => void,
 ): Promise<PlanEntry[]> {
   const { node } = context;
+  await waitUntilNodeIsCurrent(node);
   const prefix = await requestJsonWithRetry<string>(node, 'GET', '/_node/_local/_config/couch_peruser/database_prefix');
   const templateOf = (database: string) =>
     ownerOfPerUserDatabase(prefix, database) === undefined
@@ -108,7 +114,7 @@ function planReplication(
   }
   return [...groups.values()].flatMap(({ names, present }): PlanEntry[] => {
     const subject = subjectOf(names.length);
-    const { differences, isSwitch } = chooseReplicationChange(declared, present, context.maySwitch);
+    const { differences, isSwitch } = chooseReplicationChange(declared, present, context.maySwitch === true);
     const change: PlanEntry = {
       kind: 'databases',
       title: `${isSwitch ? 'switch' : 'change'} ${subject}`,
@@ -134,7 +140,7 @@ async function changeSettings(
   declared: JsonObject,
   planned: JsonObject | undefined,
 ) {
-  const { maySwitch, node } = context;
+  const { maySwitch = false, node } = context;
   const path = adminDatabaseUrlPath(database);
   const follow = (id: string) => createStrategySwitchClient(node, path).follow(id, () => undefined);
   let present = planned;
@@ -148,6 +154,7 @@ async function changeSettings(
       if (end === undefined || end.kind === 'succeeded') return;
       throw new NodeAdminRequestError(`The switch has not succeeded: ${end.reason}`);
     }
+    await waitUntilNodeIsCurrent(node);
     const running = (await readSettings(node, database))?.switch;
     if (running !== undefined) await follow(running.id);
     present = await readSettings(node, database);

@@ -5,7 +5,7 @@ import type { RunningNodeClient } from '../admin/running-node-client.ts';
 export interface PushContext {
   readonly node: RunningNodeClient;
   /** Whether existing databases may get another strategy. */
-  readonly maySwitch: boolean;
+  readonly maySwitch?: boolean;
 }
 
 interface Described {

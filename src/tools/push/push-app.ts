@@ -9,6 +9,7 @@
  */
 
 import { forEachConcurrently } from '../../core/runtime/bounded-concurrency.ts';
+import { waitUntilNodeIsCurrent } from '../admin/database-requests.ts';
 import { NodeAdminRequestError } from '../admin/running-node-client.ts';
 import { formatCount, formatCountWithNoun, formatNameList } from '../reporting/counts.ts';
 import type { CliProgressReporter } from '../reporting/progress.ts';
@@ -19,8 +20,8 @@ import { planFixedDatabase, planTemplates } from './plan-documents.ts';
 import { planTemplateDatabases } from './plan-replication.ts';
 
 export interface PushOptions extends PushContext {
-  readonly isDryRun: boolean;
-  readonly progress: Pick<CliProgressReporter, 'print' | 'show'>;
+  readonly isDryRun?: boolean;
+  readonly progress?: Pick<CliProgressReporter, 'print' | 'show'>;
 }
 
 export interface PushOutcome {
@@ -35,9 +36,9 @@ export async function pushApp(app: AppSpec, options: PushOptions): Promise<PushO
   const { isDryRun, node, progress } = options;
   const planExisting = () =>
     planTemplateDatabases(options, app.templates, (done, all) =>
-      progress.show(`Reading databases: ${formatCount(done)} of ${formatCount(all)}`),
+      progress?.show(`Reading databases: ${formatCount(done)} of ${formatCount(all)}`),
     );
-  // This read waits until the node has the latest templates, and with them all settings of the cluster's log.
+  await waitUntilNodeIsCurrent(node);
   const templates = await planTemplates(node, app.templates);
   const { first, last } = await planClusterSettings(node, app);
   const fixed: PlanEntry[] = [];
@@ -46,7 +47,7 @@ export async function pushApp(app: AppSpec, options: PushOptions): Promise<PushO
   const plan = [...early, ...last];
   const changes = plan.filter(({ kind }) => kind === 'change' || kind === 'databases');
   for (const entry of [...changes, ...plan.filter((each) => !changes.includes(each))])
-    progress.print(formatEntry(entry));
+    progress?.print(formatEntry(entry));
   if (!isDryRun) {
     await applyAll(early, options);
     if (templates.some(({ kind }) => kind === 'change')) await applyAll(await planExisting(), options);
@@ -74,7 +75,7 @@ async function applyAll(entries: readonly PlanEntry[], { progress }: PushOptions
         refusals.set(name, error.message);
       });
       done += 1;
-      if (done < entry.names.length) progress.show(`${entry.title}: ${formatCount(done)} done`);
+      if (done < entry.names.length) progress?.show(`${entry.title}: ${formatCount(done)} done`);
     });
   }
   const [reason] = refusals.values();
