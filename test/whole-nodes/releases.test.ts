@@ -137,6 +137,21 @@ it('the rule for `_deleted` is refused while a member runs 0.5.0', () =>
     expect(json.reason).toBe(`The rule for \`_deleted\` needs 0.6.0 on all nodes: upgrade ${node.name}.`);
   }));
 
+it("a template's indexes and a database's quota are refused while a member runs 0.5.0", () =>
+  expectToHoldOn(three, async (world) => {
+    const node = world.cluster.members[2]!;
+    await node.stop();
+    await startAs(world, node, '0.5.0');
+    await world.insist('admin', 'PUT /_templates', undefined, 412);
+    for (const [line, body] of [
+      ['PUT /_templates/_design/indexed', { indexes: [['due']] }],
+      ['PUT /_node/_local/_config/database_bytes_max/news', '1000'],
+    ] as const) {
+      const { json } = await world.ask('admin', await leaderOf(world), line, body);
+      expect(json.reason).toContain(`needs 0.6.0 on all nodes: upgrade ${node.name}.`);
+    }
+  }));
+
 it('a node that was rolled back and has led counts as old, although the record still has its later release', () =>
   expectToHoldOn(three, async (world) => {
     const node = world.cluster.members[2]!;

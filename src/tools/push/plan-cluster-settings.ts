@@ -106,6 +106,8 @@ async function planSignUp(node: RunningNodeClient, sections: Sections, overview:
   const overruled = new OptionsError(
     `The nodes' options keep the sign-up ${isOpen ? 'open' : 'closed'}: see --sign-up, or leave signUp out of the file.`,
   );
+  // A node of 0.5.0 does not tell the outcome.
+  if (steps.length === 0 && isOpen === undefined) return [];
   if (steps.length === 0) throw overruled;
   const apply = async () => {
     await createDatabaseIfMissing(node, '/_users');
