@@ -13,7 +13,7 @@ export type SyncDirection = 'pull' | 'push';
 
 export interface SyncFailure {
   /** `syncing`: a node has answered, but could not serve the request, its answer broke off, or it lags behind the device. */
-  readonly state: 'offline' | 'signed-out' | 'denied' | 'full' | 'syncing';
+  readonly state: 'offline' | 'signed-out' | 'denied' | 'outdated' | 'full' | 'syncing';
   readonly reason: string;
   /** Of a node's refusal. */
   readonly status?: number;
@@ -54,6 +54,8 @@ export const initialSyncSchedule: SyncSchedule = { pull: { isDue: true }, push: 
 
 const pauseMsMin = 25;
 const pauseMsMax = 5_000;
+/** A tab of a retired version may stay open for weeks. */
+export const outdatedExtraPauseMsMax = 55_000;
 
 /** @param extraMsMax lets the pause grow further */
 export function syncBackOffMs(failures: number, extraMsMax = 0): number {
@@ -64,7 +66,8 @@ export function stepSyncSchedule(before: SyncSchedule, event: SyncScheduleEvent)
   const schedule = applyEvent(before, event);
   const isRetryable =
     event.kind === 'ended' && event.failure && (event.retriesLogin || event.failure.state !== 'signed-out');
-  const wakeAfterMs = isRetryable ? syncBackOffMs(schedule.failures - 1) : undefined;
+  const extraMsMax = syncFailureOf(schedule)?.state === 'outdated' ? outdatedExtraPauseMsMax : 0;
+  const wakeAfterMs = isRetryable ? syncBackOffMs(schedule.failures - 1, extraMsMax) : undefined;
   const start = nextWork(schedule);
   if (start === undefined) return { schedule, wakeAfterMs };
   return {

@@ -26,7 +26,7 @@ import {
 } from '../core/document-entry.ts';
 import { reconcileLostRevisions } from '../core/lost-revisions.ts';
 import { applyPushRefusal, buildDocumentPushOffer } from '../core/push-offers.ts';
-import { syncBackOffMs } from '../core/sync-schedule.ts';
+import { outdatedExtraPauseMsMax, syncBackOffMs } from '../core/sync-schedule.ts';
 import { onWindowEvents } from '../ports/browser.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
 import { DeviceReplica } from '../storage/device-replica.ts';
@@ -232,7 +232,7 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
     const { nodes, onFault } = this.#options;
     let listening: { readonly url: string | undefined; readonly syncTabSignal: AbortSignal; stop(): void } | undefined;
     for (let failures = 0; !this.#signal.aborted; ) {
-      let outcome: 'settled' | 'unsettled' | 'failed' | 'refused';
+      let outcome: 'settled' | 'unsettled' | 'failed' | 'refused' | 'outdated';
       const isAsked = this.#isRefreshRequested || !this.#hasFetched;
       this.#isRefreshRequested = false;
       try {
@@ -243,6 +243,7 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
         onFault(error);
         const awaitsLogin = nodes.retriesLogin && hasHttpStatus(error, 401);
         outcome = isPermanentRequestError(error) && !isNodeFailure(error) && !awaitsLogin ? 'refused' : 'failed';
+        if (hasHttpStatus(error, 410)) outcome = 'outdated';
       }
       this.#hasFetched = true;
       this.notify();
@@ -257,7 +258,8 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
         };
       }
       failures = outcome === 'settled' ? 0 : failures + 1;
-      const restMs = outcome === 'settled' || outcome === 'refused' ? Infinity : syncBackOffMs(failures);
+      const extraMsMax = outcome === 'outdated' ? outdatedExtraPauseMsMax : 0;
+      const restMs = outcome === 'settled' || outcome === 'refused' ? Infinity : syncBackOffMs(failures, extraMsMax);
       if (!this.#isRefreshRequested) await this.#rest(restMs * (0.5 + Math.random()));
     }
   }

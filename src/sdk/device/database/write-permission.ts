@@ -19,8 +19,8 @@ export async function fetchWritePermission(
     ({ reason } = await nodes.json<{ reason?: string }>(`${path}/_may_write`, { body, silenceMs: permissionMs }));
   } catch (error) {
     if (hasHttpStatus(error, 403)) ({ reason } = error);
-    // Edits can wait for a network, for a sign-in, and for the database.
-    else if (!isTransientError(error) && !hasHttpStatus(error, 401, 404)) throw error;
+    // Edits can wait for a network, for a sign-in, for the database, and for a later version of the app.
+    else if (!isTransientError(error) && !hasHttpStatus(error, 401, 404, 410)) throw error;
   }
   storage.notes.set(key, reason);
   return reason === undefined ? { allowed: true } : { allowed: false, reason };

@@ -137,6 +137,8 @@ export type SyncState =
   | 'signed-out'
   /** The node does not let this person in, lacks the database, or refuses the selector. */
   | 'denied'
+  /** The nodes have retired this version of the option `app`. Edits stay unsent until a later version opens the replica. */
+  | 'outdated'
   /** The device's storage is full. */
   | 'full'
   /** This tab has lost its storage. Writes reject with `StorageLostError`. */
@@ -167,7 +169,7 @@ export interface Refused<Body> {
 /** It is the same in all tabs that have the same selector. Each change makes a new object. */
 export interface SyncStatus<Body> {
   readonly state: SyncState;
-  /** The cause of `offline`, `signed-out`, `denied`, `full` or `needs-reload`, or of a `syncing` that is held up. */
+  /** The cause of `offline`, `signed-out`, `denied`, `outdated`, `full` or `needs-reload`, or of a `syncing` that is held up. */
   readonly reason: string | undefined;
   /** The URL of the node that answered last. */
   readonly node: string | undefined;
@@ -175,7 +177,7 @@ export interface SyncStatus<Body> {
   readonly isFilled: boolean;
   /**
    * Whether a first sync, also that of a wider selector, can still bring documents. Until then a missing document may exist.
-   * It is false while the device is offline, signed out, denied or closed, and for a database with a new random name.
+   * It is false while the device is offline, signed out, denied, outdated or closed, and for a database with a new random name.
    */
   readonly isLoading: boolean;
   /** The number of documents with edits that no node has. */
@@ -231,7 +233,7 @@ export interface DeviceDatabase<Body extends object> extends ClientCallsOnDevice
   ready(options?: Call): Promise<void>;
   /**
    * Waits until a node has taken or refused all edits.
-   * @throws at the deadline: a RequestError for a denial or a delayed edit, StorageFullError, or else NoAnswerError. It throws at
+   * @throws at the deadline: a RequestError for a denial, a retired version or a delayed edit, StorageFullError, or else NoAnswerError. It throws at
    * once when the database is closed, or when the person signs out with unsent edits.
    */
   sent(options?: Call): Promise<void>;
