@@ -2,6 +2,7 @@
 
 import type { SeededRandom } from '../../simulation/random.ts';
 import {
+  type AppVersion,
   type DatabaseOptions,
   type DeviceDatabase,
   type DeviceStorage,
@@ -21,6 +22,7 @@ export async function withOwnDatabase(world: World, name: string, story: () => P
 
 interface VisitOptions extends DatabaseOptions<object> {
   readonly send?: typeof fetch;
+  readonly app?: AppVersion;
 }
 
 /** @returns a function that opens a device for some work, and closes it when all nodes have the result */
@@ -28,14 +30,14 @@ export function deviceVisitsTo(
   world: World,
   random: SeededRandom,
   name: string,
-  { send = world.fetchOf('admin'), ...ofDatabase }: VisitOptions = {},
+  { app, send = world.fetchOf('admin'), ...ofDatabase }: VisitOptions = {},
 ) {
   return async (
     storage: DeviceStorage,
     work?: (database: DeviceDatabase<object>) => Promise<unknown>,
     isOnline = true,
   ) => {
-    const options = { credentials: credentialsOf('admin'), fetch: isOnline ? send : noNetwork, storage };
+    const options = { app, credentials: credentialsOf('admin'), fetch: isOnline ? send : noNetwork, storage };
     const device = openDevice(world.cluster.balancers(random), options);
     world.endings.close.push(() => device.close());
     const database = device.database<object>(name, ofDatabase);

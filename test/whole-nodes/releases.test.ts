@@ -197,3 +197,20 @@ it('the record outlasts a deletion of `_users`, and stays out of backups', () =>
     expect(await rememberedOf(world, away)).toBe(packageVersion);
     await world.cluster.start(away);
   }));
+
+it('no version of an app is retired while a node of 0.5.0 would go on serving it', () =>
+  expectToHoldOn(three, async (world) => {
+    const leader = await leaderOf(world);
+    const old = world.cluster.members.find((host) => host !== leader)!;
+    await old.kill();
+    await startAs(world, old, '0.5.0');
+    const ask = (method: string) =>
+      world.ask(
+        'admin',
+        leader,
+        `${method} /_node/_local/_config/app_version_min/shop`,
+        method === 'PUT' ? 2 : undefined,
+      );
+    expect((await ask('PUT')).json.reason).toBe(`\`app_version_min\` needs 0.6.0 on all nodes: upgrade ${old.name}.`);
+    expect((await ask('DELETE')).status).toBe(200);
+  }));

@@ -54,6 +54,7 @@ const table = {
   precondition_failed: { status: 412, reason: 'A precondition was not met.' },
   too_large: { status: 413, reason: 'The request entity is too large.' },
   document_too_large: { status: 413, reason: 'The document is too large.' },
+  app_outdated: { status: 410, reason: 'This version of the app is retired.' },
   temporary_view: { status: 410, error: 'gone', reason: 'Temporary views are not supported in CouchDB' },
   bad_content_type: { status: 415, reason: 'Content-Type must be application/json.' },
   requested_range_not_satisfiable: { status: 416, reason: 'Requested range not satisfiable.' },

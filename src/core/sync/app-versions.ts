@@ -7,6 +7,8 @@
 
 export const appVersionMinSection = 'app_version_min';
 
+export const appVersionParameter = 'tercet_app';
+
 export const appNameRule = 'up to 32 of a-z, 0-9, _ and -, with a letter first';
 
 export function isAppName(text: string): boolean {
@@ -15,4 +17,14 @@ export function isAppName(text: string): boolean {
 
 export function isAppVersion(text: string): boolean {
   return /^[1-9]\d{0,14}$/.test(text);
+}
+
+/** Undefined for a version that nodes serve. */
+export function retiredVersionReason(
+  app: { readonly name: string; readonly version: number } | undefined,
+  versionMin = 0,
+): string | undefined {
+  return app && app.version < versionMin
+    ? `Version ${app.version} of ${app.name} is retired: update it to version ${versionMin} or later.`
+    : undefined;
 }

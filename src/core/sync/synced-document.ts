@@ -88,6 +88,8 @@ export interface SyncResponseFirstLine {
   readonly isPartial?: boolean | undefined;
   /** The node takes deltas in a push. Only a device that has asked for `deltas` is told. */
   readonly deltas?: boolean | undefined;
+  /** The oldest version of the request's app that nodes serve, if any is retired. */
+  readonly appVersionMin?: number | undefined;
 }
 
 /** All changes up to `position` have been sent. The last line of a response has `end`. */

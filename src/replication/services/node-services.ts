@@ -129,6 +129,8 @@ export type ConfigSections = ReadonlyMap<string, ReadonlyMap<string, string>>;
 export interface ClusterConfigService {
   /** Returns the same object until something changes. */
   sections(): ConfigSections;
+  /** Calls back within the commit that changes a setting. The returned function stops that. */
+  onChange(listener: () => void): () => void;
   /** Runs on the leader only. No value removes the name. @throws TercetError `not_leader`, `service_unavailable` */
   write(
     values: readonly { section: string; name: string; value: string | undefined }[],

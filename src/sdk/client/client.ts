@@ -9,7 +9,7 @@ import { DatabaseClient, type DatabaseClientDependencies } from './database-clie
 import { DocumentWriteQueue } from './documents/document-write-queue.ts';
 import { PatchSender } from './documents/patch-sender.ts';
 import { PreviousWrites } from './documents/previous-writes.ts';
-import { checkCallOptions, extractUrlCredentials, refuseMisplacedOptions } from './input/options.ts';
+import { checkCallOptions, extractUrlCredentials, parseAppOption, refuseMisplacedOptions } from './input/options.ts';
 import { DatabaseChangeWatcher } from './live/database-change-watcher.ts';
 import { changePassword, createAccount, deleteAccount, type UserAccountHttpTransport } from './people/accounts.ts';
 import { newSharedDatabaseName } from './people/shared-database-names.ts';
@@ -57,12 +57,14 @@ export function connect(to: Address | readonly Address[], given: ClientOptions =
     { ...given, signal: undefined },
     'strict credentials token deadlineMs onFault exactNumbers together session headers fetch',
   );
-  const [addresses, options] = extractUrlCredentials([to].flat(), given);
+  const [addresses, options] = extractUrlCredentials([to].flat(), { ...given, app: parseAppOption(given) });
   if (addresses.length === 0 || addresses.some((each) => typeof each !== 'string' && !each?.fetch))
     throw new TypeError('connect needs a URL, an open node, or a list of them.');
-  const { credentials, headers, token } = options;
+  const { app, credentials, headers, token } = options;
   const hasUrls = addresses.every((each) => typeof each === 'string');
-  const tabs = isInBrowser && hasUrls ? fingerprint([addresses, credentials?.name, headers]) : undefined;
+  // A node refuses the connection of a retired version, so versions share none.
+  const tabs =
+    isInBrowser && hasUrls ? fingerprint([addresses, credentials?.name, headers, ...(app ? [app] : [])]) : undefined;
   const requests = addresses.map((each) =>
     typeof each === 'string'
       ? new JsonHttpClient(each, options)

@@ -1,7 +1,7 @@
 /** The entry `tercet/device`: apps open a browser replica with the client's API, which works offline and syncs. */
 
 import { bytesToHex } from '../client/ids/random-ids.ts';
-import { extractUrlCredentials, refuseMisplacedOptions } from '../client/input/options.ts';
+import { extractUrlCredentials, parseAppOption, refuseMisplacedOptions } from '../client/input/options.ts';
 import { encodeUtf8 } from './core/edits.ts';
 import { BrowserDevice } from './open-device.ts';
 import type { Addresses, Device, DeviceOptions } from './ports/device-types.ts';
@@ -48,7 +48,11 @@ export function openDevice(
   if (!urls.every((each) => typeof each === 'string'))
     throw new TypeError('openDevice needs URLs, a function or one node, not a list of nodes.');
   const storage = options.storage?.named?.(options.name) ?? options.storage;
-  return new BrowserDevice(isAsked ? addresses : urls, { ...signed, storage } as DeviceOptions);
+  return new BrowserDevice(isAsked ? addresses : urls, {
+    ...signed,
+    app: parseAppOption(options),
+    storage,
+  } as DeviceOptions);
 }
 
 /**

@@ -57,7 +57,7 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
     } = options;
     const amongTabs = options.storage ? undefined : name;
     const nodes = new DeviceHttpClient(addresses, options, amongTabs);
-    const tabs = new BrowserTabCoordinator(amongTabs);
+    const tabs = new BrowserTabCoordinator(amongTabs, options.app);
     const onWritten = (space: string) => {
       tabs.post({ kind: 'written', space });
       this.#sharing?.onWritten(space);

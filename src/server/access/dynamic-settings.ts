@@ -34,6 +34,7 @@ const attemptsMax = 50;
 
 export class DynamicClusterConfig implements ClusterConfigService {
   readonly #context: DynamicClusterConfigContext;
+  readonly #listeners = new Set<() => void>();
   #cached: CachedSettings | undefined;
   #readAt = Number.NEGATIVE_INFINITY;
 
@@ -45,9 +46,16 @@ export class DynamicClusterConfig implements ClusterConfigService {
     const now = this.#context.clock.monotonic();
     if (this.#cached === undefined || now - this.#readAt >= rereadMs) {
       this.#readAt = now;
-      this.#cached = this.#read(this.#cached);
+      const before = this.#cached;
+      this.#cached = this.#read(before);
+      if (this.#cached !== before) for (const listener of this.#listeners) listener();
     }
     return this.#cached.sections;
+  }
+
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
   }
 
   /** If reading fails, the last known settings count: even the response that reports a failing disk needs them. */
@@ -65,9 +73,10 @@ export class DynamicClusterConfig implements ClusterConfigService {
     }
   }
 
-  /** Makes the next request read the settings again, without waiting for `rereadMs`. */
+  /** Makes the next request read the settings again, without waiting for `rereadMs`. Listeners hear of a change at once. */
   refresh(): void {
     this.#readAt = Number.NEGATIVE_INFINITY;
+    if (this.#listeners.size > 0) this.sections();
   }
 
   async write(values: Parameters<ClusterConfigService['write']>[0], audit?: AuditTrail): Promise<void> {

@@ -16,6 +16,7 @@ import { failure, TercetError } from '../../core/errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../core/runtime/time-slices.ts';
 import type { HttpExchange } from '../http/exchange/exchange.ts';
 import { startFeedResponse } from '../http/feeds/feed.ts';
+import { appVersionMinOf } from '../http/request/retired-apps.ts';
 import { watchAccessChanges } from '../http/request/revoke-open-requests.ts';
 import { ownJsonField } from '../operations/json-arguments.ts';
 import { subscribeToChanges } from './broadcast/database-broadcast.ts';
@@ -53,6 +54,9 @@ async function openConnection(exchange: HttpExchange, stops: (() => void)[]): Pr
   const bytes = estimateInventedBytes(connection, request);
   if (bytes > freeBytesMax) stops.push(shared.responseMemory.keep(exchange.request.socket, bytes));
   feed.open();
+  // A name without cursors makes the device pull, and so learn the present setting.
+  if (request.appVersionMin !== undefined && request.appVersionMin !== (appVersionMinOf(exchange) ?? 0))
+    for (const name of request.names) feed.row(null, JSON.stringify({ db_name: name }));
   for (const name of request.names) {
     const topics = connection.hasLoginEnded ? undefined : request.topics.get(name);
     if (topics === undefined) stops.push(shared.updates.watch(name, connection.notify));

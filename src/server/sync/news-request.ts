@@ -27,6 +27,8 @@ export interface NewsRequest {
   readonly topics: Map<string, Map<number, StreamTopic>>;
   /** See broadcast/first-batches.ts. */
   readonly wantsFirstBatches: boolean;
+  /** As the device's last pull has named it, or 0. Only a device with the option `app` sends it. */
+  readonly appVersionMin: unknown;
 }
 
 /** @throws TercetError `bad_request`, `too_large` */
@@ -45,7 +47,14 @@ export async function readNewsRequest(exchange: HttpExchange): Promise<NewsReque
     throw failure('bad_request', '`subscriptions` must be a string with the JSON of a list.');
   const subscriptions = parseRequestJson(Buffer.from(text), depthMax);
   const wantsFirstBatches = booleanField(body, 'first_batches');
-  return { names: [...names], positions, topics: parseSubscriptions(subscriptions, names), wantsFirstBatches };
+  const appVersionMin = ownJsonField(body, 'app_version_min');
+  return {
+    names: [...names],
+    positions,
+    topics: parseSubscriptions(subscriptions, names),
+    wantsFirstBatches,
+    appVersionMin,
+  };
 }
 
 /** A name wakes all subscriptions of its database. So a database gets batches only if each of them can have a stream of its own. */

@@ -29,6 +29,7 @@ import type { HttpExchange } from '../http/exchange/exchange.ts';
 import { readJsonObjectBody } from '../http/exchange/request-body.ts';
 import { StreamedResponse } from '../http/exchange/streamed-response.ts';
 import { requireSignedInAsDeviceUser } from '../http/request/device-user.ts';
+import { appVersionMinOf } from '../http/request/retired-apps.ts';
 import { checkRequestParameterSize, extractSmallBodyParameters, ownJsonField } from '../operations/json-arguments.ts';
 import {
   compileDeviceDocumentFilter,
@@ -103,6 +104,7 @@ export async function handleDeviceSync(exchange: HttpExchange, database: Databas
     purges: database.counters.purgeSequence || undefined,
     ...header,
     deltas: knowsDeltas || undefined,
+    appVersionMin: appVersionMinOf(exchange),
     isPartial: deletions !== 'all' || undefined,
   });
   if (rules?.fields && mustForgetRuleFirst(request, epoch)) {

@@ -56,6 +56,12 @@ const describeSecurity: Describe = ({ body, names: [target = ''] }) => {
 const routes: Readonly<Record<string, Describe>> = {
   'PUT /_node/_local/_config/admins/*': ofFirstName('admin.set'),
   'DELETE /_node/_local/_config/admins/*': ofFirstName('admin.delete'),
+  // The client repeats a request whose outcome is unknown.
+  'PUT /_node/_local/_config/app_version_min/*': ({ names }) => ({
+    actions: ['config.set'],
+    target: `app_version_min/${names[0]}`,
+    changesNothing: ({ latestPath }) => latestPath !== undefined,
+  }),
   'PUT /_node/_local/_config/*/*': ({ names }) => ({ actions: ['config.set'], target: names.join('/') }),
   'POST /_cluster/nodes': ({ body }) => ({ actions: ['member.add'], target: body.name }),
   'POST /_cluster/nodes/*/promote': ofFirstName('member.promote'),

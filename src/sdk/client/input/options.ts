@@ -5,8 +5,9 @@
  * own.
  */
 
+import { appNameRule, isAppName, isAppVersion } from '../../../core/sync/app-versions.ts';
 import { invalidCallError } from '../client-errors.ts';
-import type { ClientOptions } from '../types/client-types.ts';
+import type { AppVersion, ClientOptions } from '../types/client-types.ts';
 
 export const writeCallOptionNames = 'idempotencyKey ack w';
 export const listCallOptionNames = 'startKey endKey inclusiveEnd descending skip limit designs';
@@ -31,6 +32,14 @@ export function refuseMisplacedOptions(options: object | undefined, names: strin
 /** As {@link refuseMisplacedOptions}, with the two options that every call has. */
 export function checkCallOptions(options: object | undefined, names = ''): void {
   refuseMisplacedOptions(options, `signal deadlineMs ${names}`.trim());
+}
+
+/** An `app` without a number as its `version` is a field of the program's own. */
+export function parseAppOption({ app }: Pick<ClientOptions, 'app'>): AppVersion | undefined {
+  if (typeof app?.version !== 'number') return undefined;
+  const { name = '', version } = app;
+  if (isAppName(name) && isAppVersion(`${version}`)) return { name, version };
+  throw new TypeError(`\`app\` needs a name of ${appNameRule}, and a whole number from 1 as its version.`);
 }
 
 /** A password may contain `@` or `/`. Digits and a slash after the colon are a port, and the `@` then belongs to the path. */

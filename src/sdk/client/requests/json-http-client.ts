@@ -2,7 +2,9 @@
 
 import { stringifyLosslessJson } from '../../../core/document/json/lossless-json.ts';
 import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
+import type { AppVersion } from '../types/client-types.ts';
 import { type AuthHeaderAcrossRetries, sendWithBearerToken, type TokenSource } from './tokens.ts';
+import { withAppParameter } from './url-paths.ts';
 import type { NodeResponse } from './wire.ts';
 import { basicAuthorization, errorFromResponse, isInBrowser, normalizeBaseUrl } from './wire.ts';
 
@@ -22,6 +24,7 @@ export interface HttpRequestOptions {
 }
 
 interface HttpClientSettings {
+  readonly app?: AppVersion | undefined;
   readonly exactNumbers?: boolean;
   readonly credentials?: { readonly name: string; readonly password: string };
   readonly headers?: Readonly<Record<string, string>>;
@@ -111,14 +114,14 @@ export class JsonHttpClient {
     { body, content, headers: own, query }: HttpRequestOptions,
     bearer: string | undefined,
   ): PreparedRequest {
-    const { credentials, headers: common, token } = this.#settings;
+    const { app, credentials, headers: common, token } = this.#settings;
     const headers: Record<string, string> = { accept: 'application/json' };
     if (credentials) headers.authorization = basicAuthorization(credentials.name, credentials.password);
     Object.assign(headers, common, body && { 'content-type': 'application/json' }, own);
     if (bearer) headers.authorization = bearer;
     return {
       method,
-      url: query === undefined ? path : path + queryText(query),
+      url: withAppParameter(query === undefined ? path : path + queryText(query), app),
       headers,
       body: (typeof content === 'function' ? content() : content) ?? (body === undefined ? body : this.stringify(body)),
       // A node would let a cookie go before the request's own name and password, and take it in place of a missing token.

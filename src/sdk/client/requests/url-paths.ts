@@ -1,6 +1,8 @@
 /** Escapes database, document and attachment names for a client's URLs, so that none leads to another endpoint. */
 
+import { appVersionParameter } from '../../../core/sync/app-versions.ts';
 import { invalidCallError } from '../client-errors.ts';
+import type { AppVersion } from '../types/client-types.ts';
 
 /** @throws RequestError 400 */
 export function clientDatabaseUrlPath(name: string): string {
@@ -29,4 +31,8 @@ function segment(name: string, error: string, mayBeReserved: boolean): string {
   } catch {
     throw invalidCallError(`${JSON.stringify(name)} is not well-formed Unicode.`, error);
   }
+}
+
+export function withAppParameter(url: string, app: AppVersion | undefined): string {
+  return app ? `${url}${url.includes('?') ? '&' : '?'}${appVersionParameter}=${app.name}.${app.version}` : url;
 }

@@ -14,6 +14,7 @@ import {
 } from '../../client/requests/failover.ts';
 import { readResponseText } from '../../client/requests/response-lines.ts';
 import { sendWithBearerToken } from '../../client/requests/tokens.ts';
+import { withAppParameter } from '../../client/requests/url-paths.ts';
 import { onAbort } from '../../client/requests/waiting.ts';
 import { basicAuthorization, normalizeBaseUrl } from '../../client/requests/wire.ts';
 import type { Addresses, DeviceOptions } from '../ports/device-types.ts';
@@ -54,6 +55,8 @@ export class DeviceHttpClient {
   url: string | undefined;
   /** That node, if the first line of the last pull said that it takes deltas in a push. */
   deltasUrl: string | undefined;
+  /** As the first line of the last pull has named it. Zero: no version is retired. */
+  appVersionMin = 0;
   user: string | undefined;
   readonly pulls = new ConcurrencyLimiter(pullsMax);
   readonly #passwordRetries = new PasswordRetries();
@@ -67,6 +70,7 @@ export class DeviceHttpClient {
       };
       const body = {
         databases,
+        app_version_min: this.#options.app && this.appVersionMin,
         // As a text, because nodes of 0.4.0 refuse a body with objects in a list.
         subscriptions: JSON.stringify(subscriptions.map((each) => ifFits(each) ?? { database: each.database })),
         // A node leaves out the first line of a database that has not changed since its position.
@@ -144,7 +148,8 @@ export class DeviceHttpClient {
 
   #join(topic: string, listener: ChangeListener): () => void {
     if (this.#device === undefined) return this.#notifications.listen(topic, listener);
-    const name = JSON.stringify(['changes', this.#device, this.user, this.url]);
+    // A node refuses the connection of a retired version, so versions share none.
+    const name = JSON.stringify(['changes', this.#device, this.user, this.url]) + (this.#options.app?.version ?? '');
     // The connection may have reported a change before this tab joined it.
     queueMicrotask(listener);
     return crossTabStreamOf(this.#notifications, name).listen(topic, listener);
@@ -165,7 +170,8 @@ export class DeviceHttpClient {
   }
 
   async #fetch(url: string, init: RequestInit): Promise<Response> {
-    const { credentials, fetch: send = fetch, token } = this.#options;
+    const { app, credentials, fetch: send = fetch, token } = this.#options;
+    const target = withAppParameter(url, app);
     const headers = new Headers(this.#options.headers);
     if (credentials && credentials.name === this.user)
       headers.set('authorization', basicAuthorization(credentials.name, credentials.password));
@@ -177,11 +183,11 @@ export class DeviceHttpClient {
     if (token) {
       const sendWith = (authorization?: string) => {
         if (authorization) headers.set('authorization', authorization);
-        return send(url, { ...init, headers, credentials: 'omit' });
+        return send(target, { ...init, headers, credentials: 'omit' });
       };
       return hasSession && !headers.has('authorization') ? sendWithBearerToken(token, sendWith) : sendWith();
     }
-    const response = await send(url, { credentials: hasSession ? 'include' : 'omit', ...init, headers });
+    const response = await send(target, { credentials: hasSession ? 'include' : 'omit', ...init, headers });
     // Older browsers lack the method.
     for (const cookie of response.headers.getSetCookie?.() ?? [])
       this.#cookies.set(cookie.split('=')[0]!, cookie.split(';')[0]!);

@@ -140,6 +140,7 @@ async function store(
         progress.reached = 'answer';
         progress.lag = line.lag;
         nodes.deltasUrl = line.deltas ? nodes.url : undefined;
+        nodes.appVersionMin = line.appVersionMin ?? 0;
         await replica.loadRule(line.rule);
       } else {
         [checkpoint, checkpointedCount] = [line, arrived.length];

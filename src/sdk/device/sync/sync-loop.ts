@@ -28,6 +28,8 @@ export interface SyncLoopStatus extends Pick<SyncFailure, 'error' | 'status'> {
   readonly delayed?: readonly Delayed[];
   /** The keys of edits that a node has answered, although the replica has no space to record that. */
   readonly answered?: readonly string[];
+  /** For the tabs that run an earlier version of the app. */
+  readonly appVersionMin?: number;
 }
 
 export const notSignedInFailure: SyncFailure = {
@@ -103,7 +105,15 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
   function reportStatus(): void {
     const delayed = [...outbox.delays.values()].map(({ error, id, reason }) => ({ id, error, reason }));
     const answered = [...pusher.unstored.values()].flat();
-    onStatus({ state: isBehind ? 'syncing' : 'synced', node, delayed, answered, ...syncFailureOf(schedule) });
+    const { appVersionMin } = nodes;
+    onStatus({
+      state: isBehind ? 'syncing' : 'synced',
+      node,
+      delayed,
+      answered,
+      appVersionMin,
+      ...syncFailureOf(schedule),
+    });
   }
 
   /** Any request may move the device to another node. Only a complete pull there tells that the two show the same. */
@@ -158,7 +168,7 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
     // The device sends no token before `signIn`, so the node's reason would mislead. A first sign-in may create the database.
     const awaitsSignIn = nodes.hasToken && nodes.user === undefined && hasHttpStatus(error, 401, 404);
     const failure = awaitsSignIn ? notSignedInFailure : failureFrom(error, reached !== undefined);
-    if (failure.state === 'offline') outbox.delays.clear();
+    if (/offline|outdated/.test(failure.state)) outbox.delays.clear();
     // Another node may have to begin again.
     if (reached === 'progress') nodes.stayAt();
     else if (/offline|syncing/.test(failure.state)) receipts.forgetNode();
@@ -193,6 +203,7 @@ function failureFrom(cause: unknown, hasAnswered: boolean): SyncFailure {
   if (cause instanceof RequestError) {
     const { error, reason, status, subcode } = cause;
     if ((subcode === 'proxy' && status > 403) || error === 'no_token') return { state: 'offline', reason };
+    if (error === 'app_outdated') return { state: 'outdated', reason, status, error };
     const state = status === 401 ? 'signed-out' : [400, 403, 404].includes(status) ? 'denied' : 'syncing';
     return { state, reason, status, error };
   }

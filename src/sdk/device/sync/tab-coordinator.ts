@@ -5,9 +5,14 @@
  *
  * The holder has a lock, which a visible tab takes from it when it does not answer. Pages without TLS have no locks. There a tab
  * claims the role when it opens, and when the holder leaves or does not answer. Of two claims, the older one stays.
+ *
+ * A tab also takes the role from an earlier version of the app, which nodes may have retired. The holder's status tells the tabs of
+ * earlier versions whether they are outdated.
  */
 
+import { retiredVersionReason } from '../../../core/sync/app-versions.ts';
 import { onAbort } from '../../client/requests/waiting.ts';
+import type { AppVersion } from '../../client/types/client-types.ts';
 import { browserGlobals, onWindowEvents } from '../ports/browser.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
 import type { SyncLoopStatus } from './sync-loop.ts';
@@ -17,7 +22,13 @@ type Message =
   | { readonly kind: 'session'; readonly user: string | undefined; readonly space?: undefined }
   | { readonly kind: 'written' | 'farewell'; readonly space: string }
   | { readonly kind: 'question'; readonly space: string; readonly selectors?: SingleTabTask['selectors'] }
-  | { readonly kind: 'standing'; readonly space: string; readonly standing: SyncLoopStatus; readonly sinceMs: number };
+  | {
+      readonly kind: 'standing';
+      readonly space: string;
+      readonly standing: SyncLoopStatus;
+      readonly sinceMs: number;
+      readonly appVersion?: number | undefined;
+    };
 
 interface SingleTabTask {
   readonly space: string;
@@ -38,12 +49,14 @@ const probeIntervalMs = 3_000;
 
 export class BrowserTabCoordinator extends SimpleEventEmitter<Message> {
   readonly #name: string | undefined;
+  readonly #app: AppVersion | undefined;
   #channel: InstanceType<typeof BroadcastChannel> | undefined;
 
   /** @param name undefined for a storage that no other tab uses */
-  constructor(name: string | undefined) {
+  constructor(name: string | undefined, app?: AppVersion) {
     super();
     this.#name = name;
+    this.#app = app;
     if (name === undefined) return;
     this.#channel = new BroadcastChannel(name);
     this.#channel.onmessage = (event) => this.notify((event as { data: Message }).data);
@@ -88,12 +101,16 @@ export class BrowserTabCoordinator extends SimpleEventEmitter<Message> {
       const steal = steals;
       steals = false;
       this.#watchHolder({ ...task, signal: waiting.signal }, !locks, () => {
+        // The former holder may answer once more before it loses its lock.
+        if (steal) return;
         steals = true;
         end();
       });
       try {
         const options = steal ? { steal } : { signal: waiting.signal };
-        await (locks?.request(`${this.#name} ${task.space}`, options, hold) ?? (steal ? hold() : ended));
+        const holding = locks?.request(`${this.#name} ${task.space}`, options, hold) ?? (steal ? hold() : ended);
+        // Chromium may overlook an abort that follows the request at once.
+        await Promise.race([holding, ended]);
       } catch (error) {
         if ((error as Error).name !== 'AbortError') throw error;
       } finally {
@@ -107,11 +124,13 @@ export class BrowserTabCoordinator extends SimpleEventEmitter<Message> {
   #hold({ isAble, onStatus, signal, space, work }: SingleTabTask, giveWay?: () => void): void {
     const sinceMs = Date.now() + Math.random();
     let loopStatus: SyncLoopStatus = { state: 'connecting' };
-    const answer = () => isAble() && this.post({ kind: 'standing', space, standing: loopStatus, sinceMs });
+    const appVersion = this.#app?.version;
+    const answer = () => isAble() && this.post({ kind: 'standing', space, standing: loopStatus, sinceMs, appVersion });
     const stop = this.subscribe((message) => {
       if (message.space !== space) return;
       if (message.kind === 'question') answer();
-      else if (message.kind === 'standing' && message.sinceMs < sinceMs) giveWay?.();
+      else if (message.kind === 'standing' && (this.#versionsAheadOf(message) || message.sinceMs - sinceMs) < 0)
+        giveWay?.();
     });
     const begin = () =>
       work(signal, (next) => {
@@ -128,9 +147,9 @@ export class BrowserTabCoordinator extends SimpleEventEmitter<Message> {
 
   /** A lock passes to a hidden tab by itself, so that tab need not keep asking. */
   #watchHolder(
-    { onStatus, selectors, signal, space }: SingleTabTask,
+    { isAble, onStatus, selectors, signal, space }: SingleTabTask,
     probesWhenHidden: boolean,
-    onSilence: () => void,
+    takeOver: () => void,
   ): void {
     let timer: ReturnType<typeof setTimeout> | undefined;
     const next = (step: () => void, ms: number) => {
@@ -139,13 +158,16 @@ export class BrowserTabCoordinator extends SimpleEventEmitter<Message> {
     };
     const probe = () => {
       this.post({ kind: 'question', space, selectors });
-      next(onSilence, answerMs);
+      next(takeOver, answerMs);
     };
     const stop = this.subscribe((message) => {
       if (message.space !== space) return;
-      if (message.kind === 'farewell') onSilence();
+      if (message.kind === 'farewell') takeOver();
       if (message.kind !== 'standing') return;
-      onStatus(message.standing);
+      if (this.#versionsAheadOf(message) > 0 && isAble()) return takeOver();
+      const { standing } = message;
+      const reason = retiredVersionReason(this.#app, standing.appVersionMin);
+      onStatus(reason ? { ...standing, state: 'outdated', reason, status: 410, error: 'app_outdated' } : standing);
       // The tab that asks first spares the others their probes.
       next(probe, probeIntervalMs * (0.5 + Math.random() / 2));
     });
@@ -155,5 +177,10 @@ export class BrowserTabCoordinator extends SimpleEventEmitter<Message> {
       clearTimeout(timer);
     });
     probe();
+  }
+
+  /** Zero if either tab names no app. */
+  #versionsAheadOf({ appVersion }: { readonly appVersion?: number | undefined }): number {
+    return this.#app && appVersion ? this.#app.version - appVersion : 0;
   }
 }

@@ -28,6 +28,7 @@ import {
 import { auditedRouteOf, handleWithAudit } from './audit.ts';
 import { routeToDatabase } from './database-routing.ts';
 import { requireSignedInAsDeviceUser } from './device-user.ts';
+import { refuseRetiredAppUntilAnswered } from './retired-apps.ts';
 import { abortRequestIfAccessRevoked } from './revoke-open-requests.ts';
 import { classifyReadOrWrite } from './strategy-routing.ts';
 
@@ -135,6 +136,7 @@ async function serveLogin(routes: HttpRouteTable, exchange: HttpExchange, name: 
 
 function route(routes: HttpRouteTable, exchange: HttpExchange, first: string | undefined): Outcome {
   if (first === undefined) return onServer(exchange, routes.root);
+  refuseRetiredAppUntilAnswered(exchange);
   if (isOfServer(first)) {
     const methods = routes.server.get(first);
     if (methods === undefined || hasExtraSegments(routes, exchange, 0)) throw failure('not_found', 'missing');

@@ -15,6 +15,7 @@ import { callDeclinedError, type SocketCall } from '../exchange/socket-call.ts';
 import { authorizeDatabaseRequest } from '../request/access-control.ts';
 import { requireLoopbackHost } from '../request/browser-guard.ts';
 import { routeToDatabase } from '../request/database-routing.ts';
+import { refuseRetiredApp } from '../request/retired-apps.ts';
 import { classifyReadOrWrite } from '../request/strategy-routing.ts';
 import { writeTraceHeaderName } from '../request/tracing.ts';
 import { socketRoutes } from './call-routes.ts';
@@ -62,6 +63,7 @@ async function run(call: SocketCall): Promise<SocketAnswer> {
   const pause = yieldIfTimeSliceOver(call.tenant);
   if (pause !== undefined) await pause;
   call.mustHaveLogin();
+  refuseRetiredApp(call);
   await routeToDatabase(call, name, async () => {
     const access = classifyReadOrWrite(call);
     // One barrier releases all reads of a message at once. A write that waited twice could be overtaken by the next one.
@@ -71,6 +73,7 @@ async function run(call: SocketCall): Promise<SocketAnswer> {
     const authorize = () => {
       call.mustHaveClient();
       call.mustHaveLogin();
+      refuseRetiredApp(call);
       authorizeDatabaseRequest(call, database, route.level, access);
     };
     call.mustBeRoutedTo(database);

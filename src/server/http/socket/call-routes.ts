@@ -2,6 +2,7 @@
 
 import type { SocketOperationName } from '../../../core/calls/socket-protocol.ts';
 import { isJsonObject } from '../../../core/document/json/json-values.ts';
+import { appVersionParameter } from '../../../core/sync/app-versions.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import { deleteDocumentForCaller } from '../../operations/delete.ts';
 import { renderDocumentForReader } from '../../operations/document-access.ts';
@@ -25,8 +26,8 @@ interface SocketRoute {
   run(call: SocketCall, database: Database): Promise<SocketAnswer>;
 }
 
-const ofReads = ['if_strategy', 'consistency', 'max_staleness_ms', 'r'];
-const ofWrites = ['if_strategy', 'ack', 'w', 'retry', 'retry_age_ms'];
+const ofReads = [appVersionParameter, 'if_strategy', 'consistency', 'max_staleness_ms', 'r'];
+const ofWrites = [appVersionParameter, 'if_strategy', 'ack', 'w', 'retry', 'retry_age_ms'];
 const found: SocketAnswer = { status: 200, headers: [] };
 
 export const socketRoutes: Readonly<Record<SocketOperationName, SocketRoute>> = {
