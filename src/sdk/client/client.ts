@@ -21,7 +21,7 @@ import { JsonHttpClient } from './requests/json-http-client.ts';
 import { isInBrowser } from './requests/wire.ts';
 import { databaseCreationBody } from './strategies/database-creation-body.ts';
 import { waitForStrategySwitch } from './strategies/wait-for-switch.ts';
-import type { Call, ClientOptions, SchemaOptions, Settings } from './types/client-types.ts';
+import type { Call, ClientDatabaseOptions, ClientOptions, Settings } from './types/client-types.ts';
 import type { SharedDatabase } from './types/sharing-types.ts';
 import type { SwitchOptions, SwitchPlan } from './types/switch-types.ts';
 
@@ -291,10 +291,10 @@ export class TercetClient {
    */
   database<Body extends object = Record<string, unknown>>(
     name: string,
-    options: SchemaOptions<Body> = {},
+    options: ClientDatabaseOptions<Body> = {},
   ): DatabaseClient<Body> {
     refuseMisplacedOptions(options, 'schema');
-    return new DatabaseClient<Body>(this.#components, name, options.schema);
+    return new DatabaseClient<Body>(this.#components, name, options.schema, options);
   }
 
   #accountTransport(call: Call): UserAccountHttpTransport {

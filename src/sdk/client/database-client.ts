@@ -2,7 +2,7 @@
 
 import { compareRevisions, type RevisionId } from '../../core/document/graph/revision.ts';
 import { canonicalStoredJson } from '../../core/document/json/canonical-json.ts';
-import { isJsonObject } from '../../core/document/json/json-values.ts';
+import { isJsonObject, type JsonObject } from '../../core/document/json/json-values.ts';
 import {
   ConflictError,
   invalidCallError,
@@ -17,6 +17,7 @@ import {
   findRemoteDocuments,
   listRemoteDocuments,
 } from './documents/document-lists.ts';
+import { DocumentUpgrader } from './documents/document-upgrader.ts';
 import { backOffAfterConflict, type DocumentWriteQueue } from './documents/document-write-queue.ts';
 import type { PatchSender } from './documents/patch-sender.ts';
 import type { PreviousWrites } from './documents/previous-writes.ts';
@@ -56,6 +57,7 @@ import type {
   Call,
   Change,
   ChangesOptions,
+  ClientDatabaseOptions,
   Conflict,
   Deletion,
   Doc,
@@ -111,11 +113,18 @@ export class DatabaseClient<Body extends object> {
   #readsLinearizably = false;
 
   /** Use `connect(…).database(name)`. */
-  constructor(components: DatabaseClientDependencies, database: string, schema?: Schema<unknown>) {
+  constructor(
+    components: DatabaseClientDependencies,
+    database: string,
+    schema?: Schema<unknown>,
+    { stableFields, upgrade }: ClientDatabaseOptions<Body> = {},
+  ) {
     this.#schema = schema;
     this.name = database;
-    this.key = `${components.key} ${database}`;
-    this.#target = { ...components, database };
+    // A component may make its `upgrade` anew in each render.
+    this.key = `${components.key} ${database}${upgrade ? ` ${upgrade}` : ''}`;
+    const upgrader = upgrade && new DocumentUpgrader({ ...components, database }, upgrade, stableFields);
+    this.#target = { ...components, database, upgrader };
   }
 
   /**
@@ -126,12 +135,15 @@ export class DatabaseClient<Body extends object> {
     checkCallOptions(options, `rev conflicts consistency r ${couchReadOptions}`);
     const { deadlineMs, signal, ...query } = options;
     const path = `/${documentUrlPath(id)}`;
-    const { calls, database, batcher, sideReads } = this.#target;
+    const { calls, database, batcher, sideReads, upgrader } = this.#target;
     const { left, login, response, row } =
       this.#readsLinearizably && calls.mayBatch(database, 'read')
         ? await batcher.read<Doc<Body>>(database, id, options)
         : {};
-    if (row?.doc && isLinearizable(response!)) return sideReads.get(database)?.noteWhole(row.doc) ?? row.doc;
+    if (row?.doc && isLinearizable(response!)) {
+      const batched = upgrader?.upgradeAndRemember(row.doc) ?? row.doc;
+      return sideReads.get(database)?.noteWhole(batched) ?? batched;
+    }
     const requested = { r: query.r, linearizable: query.consistency === 'linearizable' || undefined };
     const { if_strategy, ...call } = await this.#requireStrategy(requested, left ?? options);
     const request = {
@@ -144,7 +156,8 @@ export class DatabaseClient<Body extends object> {
     const reading = this.#json<Doc<Body>>(request, (_, response) => {
       this.#readsLinearizably = isLinearizable(response);
     });
-    const document = await undefinedIfNotFound(reading, calls.options.strict);
+    const stored = await undefinedIfNotFound(reading, calls.options.strict);
+    const document = upgrader?.upgradeAndRemember(stored) ?? stored;
     const isFetched = query.rev || 'open_revs' in query;
     if (isFetched || document?._conflicts) this.#sideReads().noteSides(id, isFetched);
     else if (document) sideReads.get(database)?.noteWhole(document);
@@ -203,18 +216,33 @@ export class DatabaseClient<Body extends object> {
     options: WriteOptions = {},
   ): Promise<readonly BulkOutcome[]> {
     checkCallOptions(options, writeCallOptionNames);
-    const rows = await Promise.all(
+    let rows = await Promise.all(
       documents.map((document) =>
         this.#toCheckedJson(withGeneratedId(document, options)).catch((error) =>
           toFailedBulkWriteOutcome(document, error),
         ),
       ),
     );
+    const { calls, upgrader } = this.#target;
+    let call = options;
+    if (upgrader) {
+      const left = calls.startDeadline(options, rows.join().length / uploadBytesPerMs);
+      const texts = await upgrader.storedTextsOf(
+        rows.map((row) => (typeof row === 'string' ? row : 'null')),
+        left,
+      );
+      rows = await Promise.all(
+        rows.map((row, at) =>
+          typeof row === 'string' ? texts[at]!.catch((error) => toFailedBulkWriteOutcome(documents[at], error)) : row,
+        ),
+      );
+      call = { ...options, ...left() };
+    }
     // A key counts with the index of each row. A bad row keeps its index, so that a repeat may bring it corrected.
     const isSent = (row: unknown) => typeof row === 'string' || options.idempotencyKey !== undefined;
     const body = `{"docs":[${rows.filter(isSent).map((row) => (typeof row === 'string' ? row : 'null'))}]}`;
     const request = { path: '/_bulk_docs', query: { bad_rows_alone: true }, body };
-    const answers = (await this.#write<BulkOutcome[]>(request, options)).values();
+    const answers = (await this.#write<BulkOutcome[]>(request, call)).values();
     return rows.map((row) => {
       const answer = isSent(row) && answers.next().value;
       return typeof row === 'string' ? (answer as BulkOutcome) : row;
@@ -267,7 +295,7 @@ export class DatabaseClient<Body extends object> {
         try {
           const call = { ...options, ...left() };
           const writing = isSame
-            ? this.#write({ ...request, body: await this.#toCheckedJson(document) }, call)
+            ? this.#write({ ...request, body: await this.#toStoredJson(document, left) }, { ...call, ...left() })
             : this.put(document, call);
           return { ...document, _rev: (await writing).rev };
         } catch (error) {
@@ -288,7 +316,12 @@ export class DatabaseClient<Body extends object> {
     checkCallOptions(options, writeCallOptionNames);
     checkDocumentIsJson(patch);
     if (!isJsonObject(patch)) throw invalidCallError('A patch is an object with `set`, `unset` or `increment`.');
-    const { calls, database, patches } = this.#target;
+    const { calls, database, patches, upgrader } = this.#target;
+    const { increment, set, unset } = patch as JsonObject;
+    upgrader?.checkFields([
+      ...Object.keys({ ...(increment as object), ...(set as object) }),
+      ...[unset ?? []].flat().map(String),
+    ]);
     const path = `/${documentUrlPath(id)}`;
     // The program may change its object while the patch waits.
     const text = calls.stringify(patch);
@@ -561,11 +594,22 @@ export class DatabaseClient<Body extends object> {
     return text;
   }
 
-  async #writeOne(request: ClientLibraryRequest, document: Named, options: WriteOptions): Promise<Written> {
-    checkCallOptions(options, writeCallOptionNames);
+  /** As {@link #toCheckedJson}, without the changes of the option `upgrade`. */
+  async #toStoredJson(document: object, left: () => Call): Promise<string> {
+    const text = await this.#toCheckedJson(document);
+    return (await this.#target.upgrader?.storedTextsOf([text], left))?.[0] ?? text;
+  }
+
+  async #writeOne(request: ClientLibraryRequest, document: Named, given: WriteOptions): Promise<Written> {
+    checkCallOptions(given, writeCallOptionNames);
     const { _id, _rev } = document;
-    const body = await this.#toCheckedJson(document);
-    const { calls, database, batcher, previousWrites } = this.#target;
+    const { calls, database, batcher, previousWrites, upgrader } = this.#target;
+    let [body, options] = [await this.#toCheckedJson(document), given];
+    if (upgrader && _rev) {
+      const timeLeft = calls.startDeadline(given, body.length / uploadBytesPerMs);
+      body = await (await upgrader.storedTextsOf([body], timeLeft))[0]!;
+      options = { ...given, ...timeLeft() };
+    }
     const writeAlone = (alone: ClientLibraryRequest, call: WriteOptions) =>
       _rev === undefined || call.idempotencyKey !== undefined
         ? this.#write(alone, call)

@@ -8,10 +8,11 @@
 import type { TercetClient } from '../client/client.ts';
 import { invalidCallError } from '../client/client-errors.ts';
 import { isDesignDocumentId } from '../client/documents/document-lists.ts';
+import { applyUpgrade } from '../client/documents/document-upgrader.ts';
 import { checkCallOptions } from '../client/input/options.ts';
 import { executorOfClient } from '../client/requests/client-call-executor.ts';
 import { onAbort } from '../client/requests/waiting.ts';
-import type { Call, Change } from '../client/types/client-types.ts';
+import type { Call, Change, ClientDatabaseOptions } from '../client/types/client-types.ts';
 import { TemplateReader } from './template-reader.ts';
 import { WorkerPositions } from './worker-positions.ts';
 
@@ -34,7 +35,7 @@ export interface TemplateChange<Body> extends Omit<Change<Body>, 'doc'> {
 export async function* followTemplate<Body extends object = Record<string, unknown>>(
   tercet: TercetClient,
   template: string,
-  options: FollowTemplateOptions,
+  options: FollowTemplateOptions & Pick<ClientDatabaseOptions<Body>, 'upgrade'>,
 ): AsyncIterable<TemplateChange<Body>> {
   const calls = executorOfClient.get(tercet);
   if (calls === undefined) throw new TypeError('followTemplate needs a client that `connect` has made.');
@@ -56,7 +57,7 @@ export async function* followTemplate<Body extends object = Record<string, unkno
       const { database, finish, row } = await reader.next();
       if (row !== undefined && !isDesignDocumentId(row.id)) {
         const { doc, ...change } = row;
-        yield { ...change, database, document: row.deleted ? undefined : doc };
+        yield { ...change, database, document: row.deleted ? undefined : applyUpgrade(doc, options.upgrade) };
       }
       await positions.store(database, finish());
     }

@@ -40,12 +40,14 @@ export async function* listRemoteConflicts<Body>(
 
 /** Undefined: the conflict was resolved meanwhile. */
 async function readConflict<Body>(
-  { calls, database }: DatabaseNameAndCallExecutor,
+  { calls, database, upgrader }: DatabaseNameAndCallExecutor,
   id: string,
   call: Call,
 ): Promise<Conflict<Body> | undefined> {
   const read = <Answer = Doc<Body>>(query: Record<string, string | boolean>) =>
-    undefinedIfNotFound(calls.json<Answer>({ ...call, database, path: `/${documentUrlPath(id)}`, query }), true);
+    undefinedIfNotFound(calls.json<Answer>({ ...call, database, path: `/${documentUrlPath(id)}`, query }), true).then(
+      (answer) => (query.rev && upgrader ? upgrader.upgrade(answer) : answer),
+    );
   const explanation = await read<Explanation>({ explain_conflicts: true });
   if (!explanation?.in_conflict) return undefined;
   // An explanation names only the first of very many sides.

@@ -7,10 +7,13 @@ import { checkCallOptions, listCallOptionNames, refuseMisplacedOptions } from '.
 import type { ClientCallExecutor, ClientLibraryRequest } from '../requests/client-call-executor.ts';
 import { readResponseLines } from '../requests/response-lines.ts';
 import type { Doc, FindOptions, Found, ListOptions, Page, Query } from '../types/client-types.ts';
+import type { DocumentUpgrader } from './document-upgrader.ts';
 
 export interface DatabaseNameAndCallExecutor {
   readonly calls: ClientCallExecutor;
   readonly database: string;
+  /** Present with the option `upgrade`. */
+  readonly upgrader?: DocumentUpgrader | undefined;
 }
 
 const pageDocuments = 200;
@@ -63,7 +66,7 @@ export async function* listRemoteDocuments<Body>(
       continue;
     }
     if (error) throw new RequestError(500, error, `The node cannot read "${id}".`, 'did_not_happen');
-    yield doc;
+    yield target.upgrader?.upgrade(doc) ?? doc;
     given += 1;
     // A list that the node limits is read to its end, which keeps the connection open.
     if (given >= givenMax && !designs) return;
@@ -101,11 +104,12 @@ export function isDesignDocumentId(id: string): boolean {
 
 /** One answer of `_find`. */
 export function fetchQueryPage<Body>(
-  { calls, database }: DatabaseNameAndCallExecutor,
+  { calls, database, upgrader }: DatabaseNameAndCallExecutor,
   query: Query<Body>,
   request: ClientLibraryRequest,
 ): Promise<{ docs: Doc<Body>[]; bookmark: string; live?: LiveQueryStart }> {
   refuseMisplacedOptions(query, `selector sort limit after ${couchQueryFields}`);
+  upgrader?.checkQuery(query as Query<object>);
   const from = query.after !== undefined && { bookmark: query.after, skip: undefined };
   const body = { selector: {}, ...query, after: undefined, ...from };
   return calls.json({ ...request, database, path: '/_find', body, isLong: true });
@@ -127,7 +131,8 @@ export function findRemoteDocuments<Body>(
     };
     checkSelectorIsJson(query.selector);
     const { bookmark, docs } = await fetchQueryPage(target, { ...query, limit, after }, call);
-    return { documents: docs, next: docs.length < limit ? undefined : bookmark };
+    const documents = docs.map((doc) => target.upgrader?.upgrade(doc) ?? doc);
+    return { documents, next: docs.length < limit ? undefined : bookmark };
   }
   return {
     page: () => page(query.limit ?? pageDocuments, query.after),

@@ -9,6 +9,7 @@ import { idAndRevisionOf } from '../input/id-and-revision.ts';
 import { documentUrlPath } from '../requests/url-paths.ts';
 import { awaitWithDeadline, nextTask } from '../requests/waiting.ts';
 import type { Doc, Transaction, WriteOptions, Written } from '../types/client-types.ts';
+import type { DocumentUpgrader } from './document-upgrader.ts';
 import { backOffAfterConflict, type DocumentWriteQueue } from './document-write-queue.ts';
 import {
   buildReceipt,
@@ -20,6 +21,7 @@ import {
 
 interface TransactionRun<Body, Result> extends KeyedCall, Pick<WriteOptions, 'ack'> {
   readonly writeQueue: DocumentWriteQueue;
+  readonly upgrader?: DocumentUpgrader | undefined;
   readonly work: (transaction: Transaction<Body>) => Promise<Result> | Result;
   readonly get: (id: string) => Promise<Doc<Body> | undefined>;
   /** Rejects for a document that must not be written. */
@@ -67,15 +69,22 @@ export async function runClientTransaction<Body, Result>(run: TransactionRun<Bod
 }
 
 async function attempt<Body, Result>(run: TransactionRun<Body, Result>): Promise<Attempt<Result>> {
-  const { ack, calls, database, left } = run;
+  const { ack, calls, database, left, upgrader } = run;
   const lookup = await lookUpReceipt<Result>(run);
   if (lookup?.kind === 'found')
     return endAsRepeat(run, lookup.receipt, lookup.receipt.documents && (await idsNamedByRepeat(run)));
   const { edits, namedIds, outcome, reads } = await awaitWithDeadline(runWork(run), left());
-  const docs: Edit[] = edits.map((edit) => ({
+  let docs: Edit[] = edits.map((edit) => ({
     ...edit,
     _rev: edit._rev || reads.get(edit._id) || undefined,
   }));
+  if (upgrader) {
+    const texts = await upgrader.storedTextsOf(
+      docs.map((edit) => calls.stringify(edit)),
+      left,
+    );
+    docs = (await Promise.all(texts)).map((text) => calls.parse(text));
+  }
   if (outcome.status === 'fulfilled' && lookup)
     docs.push(buildReceipt(run, lookup.id, { namedIds, result: outcome.value }));
   const body = { reads: Object.fromEntries(reads), docs };

@@ -15,7 +15,7 @@ import { checkCallOptions, feedCallOptionNames } from '../input/options.ts';
 import type { AuthHeaderAcrossRetries } from '../requests/tokens.ts';
 import { documentUrlPath } from '../requests/url-paths.ts';
 import { abortableSleep, jitteredBackoffMs } from '../requests/waiting.ts';
-import type { Call, Change, ChangesOptions, Written } from '../types/client-types.ts';
+import type { Call, Change, ChangesOptions, Query, Written } from '../types/client-types.ts';
 import type { MergedBatches } from './batch-inbox.ts';
 import type { DatabaseChangeSubscription, DatabaseChangeWatcher } from './database-change-watcher.ts';
 
@@ -47,7 +47,8 @@ export async function* followRemoteChanges<Body>(
   const { designs = !target.calls.options.strict, includeDocuments, live, selector, signal } = options;
   let left = options.limit ?? Infinity;
   if (!(left >= 0)) throw invalidCallError('limit must be 0 or more.');
-  const { database } = target;
+  const { database, upgrader } = target;
+  upgrader?.checkQuery({ selector } as Query<object>);
   const watch =
     live && watcher.watch({ database, format: 'changes', selector, include_docs: includeDocuments !== false }, signal);
   try {
@@ -57,8 +58,9 @@ export async function* followRemoteChanges<Body>(
     for await (const row of watch ? liveRows<Body>(target, watch, from) : currentRows<Body>(target, from, { limit })) {
       if (row.id !== undefined && (designs || !isDesignDocumentId(row.id))) {
         if (left-- === 0) return;
-        const { doc, ...change } = row;
-        yield { ...(includeDocuments ? row : change), document: row.deleted ? undefined : doc };
+        const whole = upgrader && row.doc ? { ...row, doc: upgrader.upgrade(row.doc) } : row;
+        const { doc, ...change } = whole;
+        yield { ...(includeDocuments ? whole : change), document: row.deleted ? undefined : doc };
       }
       await checkpoint?.store(sequenceOf(row));
       if (left === 0 || signal?.aborted) return;

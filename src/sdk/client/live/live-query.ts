@@ -33,7 +33,7 @@ export async function* followRemoteQuery(
 ): AsyncIterable<readonly Stored[]> {
   checkCallOptions(call);
   checkSelectorIsJson(query.selector);
-  const { calls, database } = target;
+  const { calls, database, upgrader } = target;
   const { fields, selector } = query;
   const limit = Math.min(query.limit ?? Infinity, liveDocumentsMax + 1);
   const watch = watcher.watch(
@@ -48,7 +48,7 @@ export async function* followRemoteQuery(
     const known = new Map(shown?.map(({ document, json }) => [json, document]));
     return documents.map((document) => {
       const json = calls.stringify(document);
-      return { document: known.get(json) ?? document, json, id: document._id };
+      return { document: known.get(json) ?? upgrader?.upgrade(document) ?? document, json, id: document._id };
     });
   }
 

@@ -82,6 +82,14 @@ export interface SchemaOptions<Body> {
   readonly schema?: Schema<Body> | undefined;
 }
 
+/** The options of a client's `database`. */
+export interface ClientDatabaseOptions<Body> extends SchemaOptions<Body> {
+  /** Brings a document of an older shape into today's when it is read. A write stores only the program's own changes. It must have no side effects. */
+  readonly upgrade?: ((document: Doc<Body>) => Doc<Body>) | undefined;
+  /** The fields that `upgrade` never adds, changes or removes. A node sees stored values, so selectors, sorts and patches may name only these. */
+  readonly stableFields?: readonly NoInfer<Body extends unknown ? keyof Body & string : never>[] | undefined;
+}
+
 /** The options that every call takes. */
 export interface Call {
   /** Ends a feed, and makes any other call reject with the signal's reason. An aborted write may still happen. */

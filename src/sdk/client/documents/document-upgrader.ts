@@ -1,0 +1,189 @@
+/**
+ * The option `upgrade` of a client's database, for `DatabaseClient`. A node knows only the stored shape. It takes each difference from
+ * that for the writer's edit, and it matches selectors against that. So a write stores only the program's own changes:
+ *
+ *     stored {name: milk}   ─►   read {title: milk, aisle: none}   ─►   put {…, done: true}   ─►   stored {name: milk, done: true}
+ *
+ * The law: a document reads back as it would if the program had stored it whole.
+ */
+
+import { canonicalStoredJson } from '../../../core/document/json/canonical-json.ts';
+import { formatFieldPath, splitFieldPath } from '../../../core/document/json/field-paths.ts';
+import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../../../core/document/json/json-values.ts';
+import { documentRuleScope, ruleScopeAtPath } from '../../../core/document/merge/field-rules.ts';
+import { invalidCallError } from '../client-errors.ts';
+import type { CouchQuery } from '../live/live-query.ts';
+import type { Call, Settings } from '../types/client-types.ts';
+import type { DatabaseNameAndCallExecutor } from './document-lists.ts';
+
+type Upgrade = (document: never) => unknown;
+
+const currentRevisionsMax = 1_000;
+
+/** Deletions, design documents and local documents stay as they are. */
+export function applyUpgrade<Document>(document: Document, upgrade: Upgrade | undefined): Document {
+  return upgrade && isUpgradable(document) ? ((upgrade(document as never) ?? document) as Document) : document;
+}
+
+export class DocumentUpgrader {
+  readonly #target: DatabaseNameAndCallExecutor;
+  readonly #upgrade: Upgrade;
+  readonly #stableFields: readonly string[];
+  /** Revisions that have today's shape. A write that replaces one of them needs no read. */
+  readonly #current = new Set<string>();
+
+  constructor(target: DatabaseNameAndCallExecutor, upgrade: Upgrade, stableFields: readonly string[] = []) {
+    this.#target = target;
+    this.#upgrade = upgrade;
+    this.#stableFields = stableFields;
+  }
+
+  upgrade<Document>(stored: Document): Document {
+    return applyUpgrade(stored, this.#upgrade);
+  }
+
+  /** For a document that the program is likely to write next. */
+  upgradeAndRemember<Document>(stored: Document): Document {
+    // CouchDB's `open_revs` gives a list.
+    if (Array.isArray(stored)) return stored.map((row) => (row.ok ? { ok: this.upgrade(row.ok) } : row)) as Document;
+    if (!isUpgradable(stored)) return stored;
+    if (this.#current.size === currentRevisionsMax) this.#current.clear();
+    const before = this.#copyOf(stored);
+    const document = this.upgrade(stored);
+    if (isSame(before, this.#copyOf(document))) this.#current.add(revisionKeyOf(before));
+    return document;
+  }
+
+  /** @throws RequestError 400 `not_upgraded` */
+  checkQuery({ fields, selector, sort = [] }: CouchQuery): void {
+    if (fields)
+      throw invalidCallError('`upgrade` needs whole documents, so a query takes no `fields`.', 'not_upgraded');
+    const sorted = sort.flatMap((each) => (isJsonObject(each) ? Object.keys(each) : each));
+    this.checkFields([...selectedFieldsOf(selector), ...sorted]);
+  }
+
+  /** For the paths by which a node would judge. @throws RequestError 400 `not_upgraded` */
+  checkFields(paths: readonly string[]): void {
+    const names = paths.map((path) => splitFieldPath(path)[0]!);
+    const name = names.find((each) => each[0] !== '_' && !this.#stableFields.includes(each));
+    if (name === undefined) return;
+    const reason = `A node sees "${name}" as it is stored. If \`upgrade\` never changes it, name it in \`stableFields\`.`;
+    throw invalidCallError(reason, 'not_upgraded');
+  }
+
+  /**
+   * Reads the revisions that these writes replace, and gives the JSON to store for each. A write that has no such revision stays as it is.
+   * Each promise may reject with RequestError 400 `not_upgraded`.
+   */
+  async storedTextsOf(texts: readonly string[], left: () => Call): Promise<Promise<string>[]> {
+    const { calls, database } = this.#target;
+    const documents = texts.map((text) => calls.parse<JsonObject>(text));
+    const docs = documents
+      .filter((each) => isUpgradable(each) && each._rev && !this.#current.has(revisionKeyOf(each)))
+      .map(({ _id, _rev }) => ({ id: _id, rev: _rev }));
+    type Answer = { results: { docs: { ok?: JsonObject }[] }[] };
+    const answer =
+      docs.length > 0
+        ? await calls.json<Answer>({ ...left(), database, path: '/_bulk_get', body: { docs } })
+        : undefined;
+    const found = answer?.results.flatMap((result) => result.docs.map(({ ok }) => ok).filter(isUpgradable));
+    const bases = new Map(found?.map((base) => [revisionKeyOf(base), base]));
+    return documents.map(async (next, at) => {
+      const base = isUpgradable(next) && bases.get(revisionKeyOf(next));
+      return base ? calls.stringify(await this.#storedFormOf(base, next, left)) : texts[at]!;
+    });
+  }
+
+  async #storedFormOf(base: JsonObject, next: JsonObject, left: () => Call): Promise<JsonObject> {
+    const [seen, wanted] = [this.#upgradedCopyOf(base), this.#upgradedCopyOf(next)];
+    await this.#refuseMovedCounts([...changedCountPaths(base, seen, next)], left);
+    const errorsOf = (form: JsonObject) => {
+      try {
+        return differingNames(this.#upgradedCopyOf(form), wanted).length;
+      } catch {
+        // The upgrade cannot read this mixture of shapes.
+        return Infinity;
+      }
+    };
+    let form = withChanges(base, seen, next) as JsonObject;
+    // A change may need a part of the upgrade, such as the removal of its field's old name.
+    for (const name of differingNames(form, next)) {
+      const errors = errorsOf(form);
+      if (errors === 0) return form;
+      const tried = { ...form, [name]: ownFieldIfJsonObject(next, name) };
+      if (errorsOf(tried) < errors) form = tried;
+    }
+    return errorsOf(form) === 0 ? form : next;
+  }
+
+  /** The node would take the whole moved value for the program's addition, and two such writes would count it twice. */
+  async #refuseMovedCounts(paths: readonly (readonly string[])[], left: () => Call): Promise<void> {
+    if (paths.length === 0) return;
+    const { calls, database } = this.#target;
+    const { fields } = await calls.json<Settings>({ ...left(), database, path: '/_replication' });
+    const scope = documentRuleScope(fields ?? undefined);
+    const path = paths.find((each) => /counter|set/.test(ruleScopeAtPath(scope, each).rule));
+    if (path === undefined) return;
+    const reason = `A client cannot change the counter or set "${formatFieldPath(path)}" while only \`upgrade\` gives its value. Store the new shape first.`;
+    throw invalidCallError(reason, 'not_upgraded');
+  }
+
+  #upgradedCopyOf(document: JsonObject): JsonObject {
+    return this.#copyOf(this.upgrade(this.#copyOf(document)));
+  }
+
+  #copyOf(document: unknown): JsonObject {
+    const { calls } = this.#target;
+    return calls.parse(calls.stringify(document as object));
+  }
+}
+
+function isUpgradable(document: unknown): document is JsonObject {
+  return isJsonObject(document) && !document._deleted && /^[^_]/.test(String(document._id ?? ''));
+}
+
+function revisionKeyOf({ _id, _rev }: JsonObject): string {
+  return `${_rev} ${_id}`;
+}
+
+function isSame(one: unknown, other: unknown): boolean {
+  return one === undefined || other === undefined
+    ? one === other
+    : canonicalStoredJson(one) === canonicalStoredJson(other);
+}
+
+function differingNames(one: JsonObject, other: JsonObject): string[] {
+  const valuesOf = (name: string) => [ownFieldIfJsonObject(one, name), ownFieldIfJsonObject(other, name)] as const;
+  return Object.keys({ ...one, ...other }).filter((name) => !isSame(...valuesOf(name)));
+}
+
+type Shapes = [stored: unknown, seen: unknown, next: unknown];
+
+function fieldsOf(shapes: Shapes, name: string): Shapes {
+  return shapes.map((shape) => ownFieldIfJsonObject(shape, name)) as Shapes;
+}
+
+/** `stored` with the changes from `seen` to `next`. */
+function withChanges(...shapes: Shapes): unknown {
+  const [stored = {}, seen, next] = shapes;
+  if (!isJsonObject(stored) || !isJsonObject(seen) || !isJsonObject(next)) return next;
+  const changed = differingNames(seen, next).map((name) => [name, withChanges(...fieldsOf(shapes, name))]);
+  return { ...stored, ...Object.fromEntries(changed) };
+}
+
+/** The values that both the upgrade and the program have changed. A default of nothing moves no count. */
+function* changedCountPaths(...shapes: Shapes): Generator<readonly string[]> {
+  const [stored, seen, next] = shapes;
+  if (isSame(stored, seen) || isSame(seen, next)) return;
+  if (isJsonObject(seen)) {
+    for (const name of Object.keys(seen))
+      for (const path of changedCountPaths(...fieldsOf(shapes, name))) yield [name, ...path];
+  } else if (seen !== undefined && (stored !== undefined || !(seen === 0 || isSame(seen, [])))) yield [];
+}
+
+function selectedFieldsOf(selector: unknown): string[] {
+  if (Array.isArray(selector)) return selector.flatMap(selectedFieldsOf);
+  return Object.entries(isJsonObject(selector) ? selector : {}).flatMap(([name, inner]) =>
+    /^\$(and|or|nor|not)$/.test(name) ? selectedFieldsOf(inner) : name,
+  );
+}
