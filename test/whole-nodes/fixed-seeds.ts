@@ -2,4 +2,4 @@
 
 /** `npm test` runs these. */
 export const quickSeeds = [56, 1262];
-export const otherSeeds = [12, 42, 51, 61, 74, 136, 536, 1843];
+export const otherSeeds = [12, 42, 51, 61, 74, 136, 536, 736, 1843];
