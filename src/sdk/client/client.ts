@@ -9,7 +9,7 @@ import { DatabaseClient, type DatabaseClientDependencies } from './database-clie
 import { DocumentWriteQueue } from './documents/document-write-queue.ts';
 import { PatchSender } from './documents/patch-sender.ts';
 import { PreviousWrites } from './documents/previous-writes.ts';
-import { checkCallOptions, extractUrlCredentials, refuseMisplacedOptions } from './input/options.ts';
+import { checkCallOptions, extractUrlCredentials, parseAppOption, refuseMisplacedOptions } from './input/options.ts';
 import { DatabaseChangeWatcher } from './live/database-change-watcher.ts';
 import { changePassword, createAccount, deleteAccount, type UserAccountHttpTransport } from './people/accounts.ts';
 import { newSharedDatabaseName } from './people/shared-database-names.ts';
@@ -21,7 +21,7 @@ import { JsonHttpClient } from './requests/json-http-client.ts';
 import { isInBrowser } from './requests/wire.ts';
 import { databaseCreationBody } from './strategies/database-creation-body.ts';
 import { waitForStrategySwitch } from './strategies/wait-for-switch.ts';
-import type { Call, ClientOptions, SchemaOptions, Settings } from './types/client-types.ts';
+import type { Call, ClientDatabaseOptions, ClientOptions, Settings } from './types/client-types.ts';
 import type { SharedDatabase } from './types/sharing-types.ts';
 import type { SwitchOptions, SwitchPlan } from './types/switch-types.ts';
 
@@ -57,12 +57,14 @@ export function connect(to: Address | readonly Address[], given: ClientOptions =
     { ...given, signal: undefined },
     'strict credentials token deadlineMs onFault exactNumbers together session headers fetch',
   );
-  const [addresses, options] = extractUrlCredentials([to].flat(), given);
+  const [addresses, options] = extractUrlCredentials([to].flat(), { ...given, app: parseAppOption(given) });
   if (addresses.length === 0 || addresses.some((each) => typeof each !== 'string' && !each?.fetch))
     throw new TypeError('connect needs a URL, an open node, or a list of them.');
-  const { credentials, headers, token } = options;
+  const { app, credentials, headers, token } = options;
   const hasUrls = addresses.every((each) => typeof each === 'string');
-  const tabs = isInBrowser && hasUrls ? fingerprint([addresses, credentials?.name, headers]) : undefined;
+  // A node refuses the connection of a retired version, so versions share none.
+  const tabs =
+    isInBrowser && hasUrls ? fingerprint([addresses, credentials?.name, headers, ...(app ? [app] : [])]) : undefined;
   const requests = addresses.map((each) =>
     typeof each === 'string'
       ? new JsonHttpClient(each, options)
@@ -289,10 +291,10 @@ export class TercetClient {
    */
   database<Body extends object = Record<string, unknown>>(
     name: string,
-    options: SchemaOptions<Body> = {},
+    options: ClientDatabaseOptions<Body> = {},
   ): DatabaseClient<Body> {
     refuseMisplacedOptions(options, 'schema');
-    return new DatabaseClient<Body>(this.#components, name, options.schema);
+    return new DatabaseClient<Body>(this.#components, name, options.schema, options);
   }
 
   #accountTransport(call: Call): UserAccountHttpTransport {
