@@ -101,7 +101,11 @@ export function Frame<T extends object>(props: FrameProps<T>) {
         <div class="notices">
           <NewVersion />
           <Invitation places={places} />
-          <SyncNotice state={state} forget={() => Promise.all(denied.map(({ database }) => database.forget()))} />
+          <SyncNotice
+            state={state}
+            isOutdated={syncs.some((sync) => sync.isOutdated)}
+            forget={() => Promise.all(denied.map(({ database }) => database.forget()))}
+          />
           {collections.map((each) => (
             <MissingEdits key={each} collection={each} />
           ))}

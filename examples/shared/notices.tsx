@@ -18,6 +18,8 @@ const words = dictionary({
     full: 'This device is full, so new changes are not saved yet. Keep the app open and free some space.',
     'needs-reload':
       'The browser has cut this page off from its storage, so new changes are not saved. Reload to go on.',
+    outdated:
+      'This version of the app cannot sync any more. Your changes stay on this device. Reload to get the new one.',
     readOnly: 'You may only read this.',
     refused: (title: string) => `Your change to “${title}” was not accepted:`,
     manyRefused: (count: number) => `${count} of your changes were not accepted:`,
@@ -37,6 +39,8 @@ const words = dictionary({
     denied: `${user ?? '이'} 계정에는 사용 권한이 없습니다. 관리자에게 문의하세요. 변경 내용은 이 기기에 보관됩니다.`,
     full: '저장 공간이 부족해 변경 내용을 아직 저장하지 못했습니다. 앱을 열어 둔 채 공간을 확보해 주세요.',
     'needs-reload': '브라우저가 이 페이지의 저장소 연결을 끊어 변경 내용이 저장되지 않습니다. 새로 고침해 주세요.',
+    outdated:
+      '이 버전의 앱은 더 이상 동기화할 수 없습니다. 변경 내용은 이 기기에 보관됩니다. 새로 고침해 새 버전을 받으세요.',
     readOnly: '읽기만 할 수 있습니다.',
     refused: (title: string) => `“${title}”의 변경이 거부되었습니다:`,
     manyRefused: (count: number) => `변경 ${count}건이 거부되었습니다:`,
@@ -53,11 +57,19 @@ const words = dictionary({
   },
 });
 
-export function SyncNotice({ state, forget }: { state: SyncState; forget: () => Promise<unknown> }) {
+export function SyncNotice({
+  state,
+  isOutdated,
+  forget,
+}: {
+  state: SyncState;
+  isOutdated: boolean;
+  forget: () => Promise<unknown>;
+}) {
   if (state !== 'signed-out' && state !== 'denied' && state !== 'full' && state !== 'needs-reload') return null;
   return (
     <div class="notice" role={state === 'signed-out' && user === undefined ? 'status' : 'alert'}>
-      <p>{words()[state]}</p>
+      <p>{words()[isOutdated && state === 'needs-reload' ? 'outdated' : state]}</p>
       {state === 'signed-out' && <SignInButton />}
       {state === 'needs-reload' && <ReloadButton />}
       {state === 'denied' && (

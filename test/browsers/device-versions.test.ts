@@ -23,20 +23,20 @@ it.each([
   const old = await syncedTab();
   await retireBefore(2);
   await old.evaluate("notes.put({ _id: 'old' })");
-  await shown(old, 'notes.sync').toMatchObject({ state: 'outdated', unsent: 1 });
+  await shown(old, 'notes.sync').toMatchObject({ state: 'needs-reload', isOutdated: true, unsent: 1 });
 
   const newer = await tab('&version=2');
-  await newer.evaluate('void notes.subscribe(() => (window.wasOutdated ||= notes.sync.state === "outdated"))');
+  await newer.evaluate('void notes.subscribe(() => (window.wasOutdated ||= notes.sync.isOutdated))');
   await shown(newer, 'notes.sync').toMatchObject({ state: 'synced', unsent: 0 });
   expect(await remote.get('old')).toBeDefined();
   await remote.put({ _id: 'news' });
   await shown(newer, 'count()').toBe(2);
-  await shown(old, 'notes.sync').toMatchObject({ state: 'outdated', unsent: 0 });
+  await shown(old, 'notes.sync').toMatchObject({ state: 'needs-reload', isOutdated: true, unsent: 0 });
 
   // The old tab makes no request of its own now.
   await retireBefore(1);
   await shown(old, 'notes.sync.state').toBe('synced');
   await retireBefore(2);
-  await shown(old, 'notes.sync.state').toBe('outdated');
+  await shown(old, 'notes.sync.isOutdated').toBe(true);
   expect(await newer.evaluate('window.wasOutdated')).toBeFalsy();
 });

@@ -27,11 +27,17 @@ it('an open device learns of it, gets no newer document, and sends its edits aft
   await old.notes.synced();
   await retireBefore(world, 2);
   await world.client.database('notes').put({ _id: 'newer', title: 'of version 2' });
-  await until(() => expect(old.notes.sync.state).toBe('outdated'));
+  await until(() => expect(old.notes.sync.isOutdated).toBe(true));
   const written = await old.notes.put({ _id: 'b', text: 'kept' });
   await old.notes.attach(written, 'file', new Blob(['content']));
   await expect(old.notes.sent({ deadlineMs: 50 })).rejects.toMatchObject(outdated);
-  expect(old.notes.sync).toMatchObject({ state: 'outdated', unsent: 1, refused: [], delayed: [] });
+  expect(old.notes.sync).toMatchObject({
+    state: 'needs-reload',
+    isOutdated: true,
+    unsent: 1,
+    refused: [],
+    delayed: [],
+  });
   expect(old.notes.sync.reason).toBe('Version 1 of shop is retired: update it to version 2 or later.');
   expect(await old.notes.mayWrite({})).toEqual({ allowed: true });
   expect(await idsIn(old.notes)).toEqual(['a', 'b']);
@@ -52,7 +58,9 @@ it('an edit whose push meets the retirement stays unsent, and goes when the sett
     return world.fetch(url, init);
   };
   await notes.put({ _id: 'a' });
-  await until(() => expect(notes.sync).toMatchObject({ state: 'outdated', unsent: 1, refused: [] }));
+  await until(() =>
+    expect(notes.sync).toMatchObject({ state: 'needs-reload', isOutdated: true, unsent: 1, refused: [] }),
+  );
   expect(await idsIn(world.client.database('notes'))).toEqual([]);
   line.fetch = world.fetch;
   await retireBefore(world);
@@ -118,7 +126,9 @@ it('all nodes refuse a retired version, whose people still sign in, and whose ne
   const [opened, unopened] = [device.newDatabase('list'), device.newDatabase('list')];
   const list = device.database(opened);
   await list.put({ _id: 'a' });
-  await until(() => expect(list.sync).toMatchObject({ state: 'outdated', unsent: 1, refused: [] }));
+  await until(() =>
+    expect(list.sync).toMatchObject({ state: 'needs-reload', isOutdated: true, unsent: 1, refused: [] }),
+  );
   expect(await scene.tercet.databaseNames()).not.toContain(opened);
   await retireInClusterBefore(1);
   await list.synced();

@@ -78,7 +78,7 @@ export const namedExports: Rule = {
     example('vitest.config.ts', 'export default {};'),
   ],
   find: (file) =>
-    file.exportsDefault && !/(^|\/)vite(st)?\.config\.ts$/.test(file.path)
+    file.exportsDefault && !/(^|\/)(vite|vitest|tercet)\.config\.ts$/.test(file.path)
       ? [{ line: 1, message: 'a default export' }]
       : [],
 };

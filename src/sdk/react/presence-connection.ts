@@ -79,8 +79,8 @@ export class PresenceConnection {
   }
 
   #followSync(): void {
-    const { isFilled, node, state } = this.#database.sync;
-    const isOut = ['offline', 'signed-out', 'denied', 'outdated'].includes(state) || this.#device.user !== this.#user;
+    const { isFilled, isOutdated, node, state } = this.#database.sync;
+    const isOut = isOutdated || ['offline', 'signed-out', 'denied'].includes(state) || this.#device.user !== this.#user;
     if (isOut || (node && node !== this.#node)) this.#disconnect();
     if (isOut || !isFilled || !node || this.#attempt) return;
     if (node !== this.#node) this.#refusals = 0;

@@ -131,14 +131,13 @@ function replicationOf(definition: JsonObject): JsonObject {
   const rules = within('fields', () => objectWith(definition.fields ?? {}));
   const isMerging = resolver === 'merge' || resolver === 'text';
   const replication = withoutUndefined({
-    quorum: strategy === 'leaderless' && preset === undefined ? 'strict' : undefined,
     ...settings,
     strategy,
     resolver,
     fields: Object.keys(rules).length > 0 ? rules : isMerging ? { '*': 'conflict' } : undefined,
   });
-  completeReplication(replication);
-  return replication;
+  const hasQuorums = 'quorum' in completeReplication(replication);
+  return hasQuorums && preset === undefined ? { quorum: 'strict', ...replication } : replication;
 }
 
 function contentsOf(definition: JsonObject, modules: readonly string[]): JsonObject {

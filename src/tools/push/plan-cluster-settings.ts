@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isLoopbackHost, OptionsError } from '../../core/config/config.ts';
+import { type ReplicationStrategyName, usesPullReplication } from '../../core/config/strategies.ts';
 import type { ClusterOverview } from '../../core/overview/overview.ts';
 import { appVersionMinSection } from '../../core/sync/app-versions.ts';
 import { databaseQuotaSection } from '../../server/access/database-quotas.ts';
@@ -133,8 +134,8 @@ function signUpIn({ node, nodes }: ClusterOverview): boolean | undefined {
 function noteOneDisk({ databases, templates }: AppSpec, { nodes }: ClusterOverview): PlanEntry[] {
   const isAlone = (own: (typeof nodes)[number]) =>
     nodes.every((other) => other === own || own.region === null || other.region !== own.region);
-  const hasMultiLeader = [...templates, ...databases].some(
-    ({ replication }) => replication.strategy === 'multi-leader',
+  const hasMultiLeader = [...templates, ...databases].some(({ replication }) =>
+    usesPullReplication({ strategy: replication.strategy as ReplicationStrategyName }),
   );
   if (!hasMultiLeader || nodes.length === 1 || !nodes.some(isAlone)) return [];
   const title =

@@ -57,8 +57,8 @@ export async function pushApp(app: AppSpec, options: PushOptions): Promise<PushO
 }
 
 function formatEntry({ differences = [], kind, title }: PlanEntry): string {
-  const mark = kind === 'note' || kind === 'unswitched' ? '!' : '-';
-  return [`${mark} ${title}`, ...differences.map((difference) => `    ${difference}`)].join('\n');
+  const bullet = kind === 'note' || kind === 'unswitched' ? '!' : '-';
+  return [`${bullet} ${title}`, ...differences.map((difference) => `    ${difference}`)].join('\n');
 }
 
 /** A database that refuses does not hold up the others. A cluster that does not answer ends the push. */

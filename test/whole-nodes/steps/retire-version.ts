@@ -37,7 +37,7 @@ export const step: Step = {
         );
       await until('synced');
       await world.insist('admin', `PUT ${setting}`, 2);
-      await until('outdated');
+      await until('needs-reload');
       await list.put({ _id: 'kept' });
       await world.time.wait(60_000);
       refusals = 0;

@@ -297,8 +297,18 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     const isBusy = state === 'synced' ? differs || isPart : state === 'connecting' && position && !isFilled;
     const refused = open.flatMap(({ id, refused = [] }) => refused.map((version) => this.#refusedOf(id, version)));
     return {
-      state: replica.lost ? 'needs-reload' : replica.isFull ? 'full' : isBusy ? 'syncing' : state,
+      // Released programs switch over all states, so a retirement has none of its own.
+      state: replica.lost
+        ? 'needs-reload'
+        : replica.isFull
+          ? 'full'
+          : state === 'outdated'
+            ? 'needs-reload'
+            : isBusy
+              ? 'syncing'
+              : state,
       reason: replica.lost?.message ?? reason,
+      isOutdated: state === 'outdated',
       node,
       isFilled,
       unsent,

@@ -137,11 +137,9 @@ export type SyncState =
   | 'signed-out'
   /** The node does not let this person in, lacks the database, or refuses the selector. */
   | 'denied'
-  /** The nodes have retired this version of the option `app`. Edits stay unsent until a later version opens the replica. */
-  | 'outdated'
   /** The device's storage is full. */
   | 'full'
-  /** This tab has lost its storage. Writes reject with `StorageLostError`. */
+  /** The app is outdated, or else this tab has lost its storage, and writes reject with `StorageLostError`. */
   | 'needs-reload';
 
 /** An unsent edit that has failed for a reason that may pass. The device tries it again, and other edits do not wait for it. */
@@ -169,8 +167,10 @@ export interface Refused<Body> {
 /** It is the same in all tabs that have the same selector. Each change makes a new object. */
 export interface SyncStatus<Body> {
   readonly state: SyncState;
-  /** The cause of `offline`, `signed-out`, `denied`, `outdated`, `full` or `needs-reload`, or of a `syncing` that is held up. */
+  /** The cause of `offline`, `signed-out`, `denied`, `full` or `needs-reload`, or of a `syncing` that is held up. */
   readonly reason: string | undefined;
+  /** Whether the nodes have retired this version of the option `app`. Edits are stored, and stay unsent until a later version opens the replica. */
+  readonly isOutdated: boolean;
   /** The URL of the node that answered last. */
   readonly node: string | undefined;
   /** Whether the first sync has ended, now or at an earlier visit. */

@@ -22,7 +22,7 @@ import { UnsentEditPusher } from './pushing.ts';
 import type { DeviceSyncContext } from './sync-link.ts';
 
 export interface SyncLoopStatus extends Pick<SyncFailure, 'error' | 'status'> {
-  readonly state: SyncState;
+  readonly state: SyncState | 'outdated';
   readonly reason?: string | undefined;
   readonly node?: string | undefined;
   readonly delayed?: readonly Delayed[];
