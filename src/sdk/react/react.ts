@@ -18,6 +18,7 @@ const connecting: SyncStatus<never> = {
   state: 'connecting',
   reason: undefined,
   node: undefined,
+  isOutdated: false,
   isFilled: false,
   isLoading: true,
   unsent: 0,
