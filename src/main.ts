@@ -9,6 +9,7 @@ import { unknownCliNameError } from './tools/cli/input/flags.ts';
 
 const help = `usage: tercet COMMAND [flags]
 
+  init       Make a new app in a folder.
   serve      Run one node.
   dev        Run three nodes with sample data on this machine, and things to try.
   push       Make a cluster match an app's tercet.config.ts.
@@ -33,6 +34,7 @@ Tercet is a replicated JSON document database that speaks CouchDB's HTTP API.
 
 /** Each command loads its modules when it runs: most commands are short, and a whole node has most of the modules. */
 const commands = {
+  init: async () => (await import('./tools/cli/init.ts')).runInitCommand,
   serve: async () => (await import('./tools/cli/serve.ts')).runServeCommand,
   dev: async () => (await import('./tools/cli/dev.ts')).runDevCommand,
   push: async () => (await import('./tools/cli/push.ts')).runPushCommand,
