@@ -14,8 +14,9 @@ export function sourceFiles(folder = ''): readonly string[] {
   });
 }
 
+/** The test in `starter/` runs in the app that `tercet init` makes. */
 export function testFiles(): readonly string[] {
-  return sourceFiles().filter((path) => path.endsWith('.test.ts'));
+  return sourceFiles().filter((path) => path.endsWith('.test.ts') && !path.startsWith('starter/'));
 }
 
 export function readSources() {
