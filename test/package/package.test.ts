@@ -11,6 +11,8 @@ import { formatMessage } from 'publint/utils';
 import { afterAll, assert, beforeAll, describe, expect, it } from 'vitest';
 import { makeSample } from '../end-to-end/sample.ts';
 import { deadLinks } from '../repository/page-links.ts';
+import { isLong } from '../runner/cases.ts';
+import { useBuiltApp } from './starter.ts';
 import { followTutorial, installAsInTutorial } from './tutorial.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -162,12 +164,12 @@ describe('the published package', () => {
       (path) => `require('tercet${path}');`,
     );
     const program = `${entries.join('')} console.log(typeof require('tercet').openNode)`;
-    const { stdout } = await execute(process.execPath, ['-e', program], { cwd: installed.tarball });
+    const { stdout } = await execute(process.execPath, ['-e', program], { cwd: installed.git });
     expect(stdout.trim()).toBe('function');
   });
 
   it('compiles with module nodenext in a .mts and a .cts file, with no other types than those of Node', async () => {
-    const cwd = installed.tarball;
+    const cwd = installed.git;
     const files = ['module.mts', 'common.cts'];
     for (const file of files) await writeFile(join(cwd, file), programOfAllEntries);
     const types = ['--types', 'node', '--typeRoots', join(root, 'node_modules/@types')];
@@ -190,8 +192,9 @@ describe('the published package', () => {
     );
   });
 
-  it('holds no tests and no sources', () => {
-    const surplus = paths.filter(
+  it('holds no tests and no sources, except those that people copy', () => {
+    const own = paths.filter((path) => !/^starter\/|^docs\/apps\//.test(path));
+    const surplus = own.filter(
       (path) =>
         /\.test\./.test(path) ||
         (/\.ts$/.test(path) && !path.endsWith('.d.ts')) ||
@@ -219,6 +222,21 @@ describe('the published package', () => {
   });
 
   it('takes a reader through the tutorial', () => followTutorial(installed.tarball), 180_000);
+
+  it('makes an app whose build loads offline, and shows an ended login and a retired version', () =>
+    useBuiltApp(installed.tarball));
+
+  it('makes an app that depends on the git commit from which it came', async () => {
+    const cwd = join(directory, 'From Git');
+    await mkdir(cwd);
+    await execute(process.execPath, [command(installed.git), 'init', '.'], { cwd });
+    const { dependencies } = JSON.parse(await readFile(join(cwd, 'package.json'), 'utf8')) as PackageManifest;
+    expect(dependencies.tercet).toMatch(/^git\+file:.*\/repository#[0-9a-f]{40}$/);
+    // npm builds Tercet again for this installation.
+    if (!isLong) return;
+    for (const words of [['install', ...quiet], ['test'], ['run', 'build']])
+      await execute('npm', words, { cwd, shell: isWindows });
+  }, 300_000);
 
   it('runs and can be imported when npm installs it from git', async () => {
     const cwd = installed.git;

@@ -7,11 +7,16 @@ import { expect } from 'vitest';
 export const blocksIn = (text: string, language: string) =>
   text.match(new RegExp(`(?<=^\`\`\`${language}\n)[^]*?(?=^\`\`\`)`, 'gm')) ?? [];
 
-export function openTerminal(cwd: string) {
+/** The variables of this process, without those that a reader does not have. */
+export function readerEnvironment(): NodeJS.ProcessEnv {
   const inherited = Object.entries(process.env).filter(([name]) => !/^(TERCET_|NODE_ENV$)/.test(name));
   const npm = { npm_config_audit: 'false', npm_config_fund: 'false', npm_config_prefer_offline: 'true' };
+  return { ...Object.fromEntries(inherited), ...npm, NO_COLOR: '1' };
+}
+
+export function openTerminal(cwd: string) {
   // In a group of its own, so that the jobs of the shell end with it.
-  const shell = spawn('bash', { cwd, env: { ...Object.fromEntries(inherited), ...npm }, detached: true });
+  const shell = spawn('bash', { cwd, env: readerEnvironment(), detached: true });
   const closed = once(shell, 'close');
   let screen = '';
   shell.stdout.setEncoding('utf8').on('data', (text) => {

@@ -69,11 +69,10 @@ describe('a recipe with several nodes gives them a region, and waits for more th
   });
 
   it('is green on the manual', () => {
-    expect(files.filter((path) => path !== tutorial).flatMap(unsafeLinesIn)).toEqual([]);
+    expect(files.flatMap(unsafeLinesIn)).toEqual([]);
   });
 
-  it('excepts the tutorial, which leads to the price and its remedy', () => {
-    expect(unsafeLinesIn(tutorial)).not.toEqual([]);
+  it('leads from the tutorial to the price and its remedy', () => {
     expect(read(tutorial).includes('multi-leader.md#one-node-in-each-region')).toBe(true);
   });
 });
