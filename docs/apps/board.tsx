@@ -7,15 +7,13 @@ import { createRoot } from 'react-dom/client';
 import type { DeviceDatabase, Doc, People, SharedDatabase } from 'tercet/device';
 import { openDevice, orderBetween } from 'tercet/device';
 import { useLive, usePresence, useShared, useSync, useUser } from 'tercet/react';
+import app, { type Card, type Place } from './tercet.config.ts';
 import './board.css';
 
-/** The template merges `votes` as a counter and `labels` as a set. Of two moves, the later `place` stays whole. */
-type Card = { title: string; votes: number; labels: string[]; place: Place };
-type Place = [column: string, order: string];
 type Cards = readonly Doc<Card>[];
 type Undo = { name: string; run: () => Promise<unknown> };
 
-const tercet = openDevice('http://127.0.0.1:5984');
+const tercet = openDevice('http://127.0.0.1:5984', { app });
 const columns = ['To do', 'Doing', 'Done'];
 
 /** Runs an action of the person, and shows why it has failed. */

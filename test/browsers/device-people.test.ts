@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Browser, BrowserContext, Locator, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { loadAppSpec } from '../../src/tools/push/config-file.ts';
 import { inspect } from '../apps/inspect.ts';
 import { serve } from '../client/faulty-line.ts';
 import { endedToken, newcomer, PeopleWorld, tokenFor } from '../device/people-world.ts';
@@ -26,6 +27,7 @@ const shown = (page: Page, expression: string) => expect.poll(() => page.evaluat
 async function site(program: string, isServed = (_: string) => true): Promise<string> {
   const outdir = mkdtempSync(join(tmpdir(), 'tercet-site-'));
   const alias = {
+    'tercet/config': './src/sdk/config/config.ts',
     'tercet/device': './src/sdk/device/device.ts',
     'tercet/react': './src/sdk/react/react.ts',
   };
@@ -90,12 +92,11 @@ async function profile(): Promise<BrowserContext & { open(url: string): Promise<
 }
 
 it('three people use the board of the manual, also offline', async () => {
-  const [manual, program] = ['md', 'tsx'].map((ending) =>
-    readFileSync(join(root, `docs/apps/board.${ending}`), 'utf8'),
-  );
-  expect(program!.trimEnd().split('\n').length).toBeLessThan(300);
-  await world.template('board', JSON.parse(/_design\/board -d '(.*?)'/s.exec(manual!)![1]!));
-  const url = await site(program!);
+  const program = readFileSync(join(root, 'docs/apps/board.tsx'), 'utf8');
+  expect(program.trimEnd().split('\n').length).toBeLessThan(300);
+  const { templates } = await loadAppSpec(join(root, 'docs/apps/tercet.config.ts'));
+  await world.template('board', templates[0]!.document);
+  const url = await site(program);
   const button = (within: Locator | Page, name: string | RegExp) => within.getByRole('button', { name, exact: true });
   const click = (within: Locator | Page, name: string | RegExp) => button(within, name).click();
   const card = (page: Page, name: string) => page.getByRole('listitem', { name, exact: true });

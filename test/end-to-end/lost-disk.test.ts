@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import { userDatabase } from '../../src/sdk/device/device.ts';
+import { loadAppSpec } from '../../src/tools/push/config-file.ts';
 import { waitUntil } from '../support/waiting.ts';
 import { root } from './build.ts';
 import { startCuttableCluster } from './cuttable-network.ts';
@@ -23,10 +24,11 @@ vi.setConfig({ testTimeout: 120_000 });
 
 const read = (page: string) => readFileSync(join(root, page), 'utf8');
 const nodeJson = /node\.json >\/dev\/null <<EOF\n(.*?)^EOF/ms.exec(read('docs/operating/deploying.md'))![1]!;
-const templates = ['docs/apps/shared-databases.md', 'docs/apps/board.md', 'examples/README.md'].map((page) => {
+const templates = ['docs/apps/shared-databases.md', 'examples/README.md'].map((page) => {
   const [, name, json] = /_templates\/_design\/(\w+)[^']*'([^']*)'/.exec(read(page))!;
   return { name: name!, document: JSON.parse(json!) as object };
 });
+templates.push(...(await loadAppSpec(join(root, 'docs/apps/tercet.config.ts'))).templates);
 const sharedDatabase = (template: string) =>
   `${template}-${createHash('sha256').update('ben').digest('hex').slice(0, 32)}-main`;
 const databases = [
