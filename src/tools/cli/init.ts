@@ -47,7 +47,7 @@ interface AppPlaces {
 export function writeStarterApp({ folder, tercet }: AppPlaces): void {
   try {
     const files = appFiles({ folder, tercet });
-    const taken = new Set([...files.keys()].flatMap((path) => obstacleOf(join(folder, path))));
+    const taken = new Set([...files.keys()].flatMap((path) => blockerOf(join(folder, path))));
     if (taken.size > 0) {
       const names = [...taken].map((path) => relative('.', path)).join(', ');
       throw new OptionsError(`Nothing was written, because the app would overwrite ${names}. Choose another folder.`);
@@ -114,8 +114,8 @@ function realPathOf(path: string): string {
 }
 
 /** The entry that keeps a file from being created: one at its path, or one on the way there that is no folder. */
-function obstacleOf(path: string): readonly string[] {
+function blockerOf(path: string): readonly string[] {
   const parent = dirname(path);
-  if (!existsSync(parent) || !statSync(parent).isDirectory()) return obstacleOf(parent);
+  if (!existsSync(parent) || !statSync(parent).isDirectory()) return blockerOf(parent);
   return lstatSync(path, { throwIfNoEntry: false }) ? [path] : [];
 }
