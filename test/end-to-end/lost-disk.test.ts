@@ -24,11 +24,11 @@ vi.setConfig({ testTimeout: 120_000 });
 
 const read = (page: string) => readFileSync(join(root, page), 'utf8');
 const nodeJson = /node\.json >\/dev\/null <<EOF\n(.*?)^EOF/ms.exec(read('docs/operating/deploying.md'))![1]!;
-const templates = ['docs/apps/shared-databases.md', 'examples/README.md'].map((page) => {
-  const [, name, json] = /_templates\/_design\/(\w+)[^']*'([^']*)'/.exec(read(page))!;
-  return { name: name!, document: JSON.parse(json!) as object };
-});
-templates.push(...(await loadAppSpec(join(root, 'docs/apps/tercet.config.ts'))).templates);
+const [, name, json] = /_templates\/_design\/(\w+)[^']*'([^']*)'/.exec(read('docs/apps/shared-databases.md'))!;
+const apps = await Promise.all(
+  ['docs/apps', 'examples'].map((folder) => loadAppSpec(join(root, folder, 'tercet.config.ts'))),
+);
+const templates = [{ name: name!, document: JSON.parse(json!) as object }, ...apps.map((app) => app.templates[0]!)];
 const sharedDatabase = (template: string) =>
   `${template}-${createHash('sha256').update('ben').digest('hex').slice(0, 32)}-main`;
 const databases = [

@@ -193,7 +193,7 @@ describe('the published package', () => {
   });
 
   it('holds no tests and no sources, except those that people copy', () => {
-    const own = paths.filter((path) => !/^starter\/|^docs\/apps\//.test(path));
+    const own = paths.filter((path) => !/^starter\/|\/tercet\.config\.ts$/.test(path));
     const surplus = own.filter(
       (path) =>
         /\.test\./.test(path) ||
