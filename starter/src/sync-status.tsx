@@ -8,7 +8,7 @@ import { useAttempt } from './attempt.ts';
 import { tercet } from './tercet.ts';
 
 export function SyncStatus({ list }: { list: DeviceDatabase<Item> }) {
-  const { state, reason, unsent, refused } = useSync(list);
+  const { state, reason, unsent, refused, isOutdated } = useSync(list);
   const { attempt, problem } = useAttempt();
   return (
     <>
@@ -22,9 +22,9 @@ export function SyncStatus({ list }: { list: DeviceDatabase<Item> }) {
           <Account user={tercet.user} />
         </>
       )}
-      {(state === 'outdated' || state === 'needs-reload') && (
+      {state === 'needs-reload' && (
         <p role="alert" className="row">
-          <span>{state === 'outdated' ? 'This version of the app is retired.' : 'This tab has lost its storage.'}</span>
+          <span>{isOutdated ? 'This version of the app is retired.' : 'This tab has lost its storage.'}</span>
           <button type="button" onClick={() => location.reload()}>
             Reload
           </button>

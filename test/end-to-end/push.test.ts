@@ -69,18 +69,18 @@ test('tercet dev applies each save, also of an imported file and after a mistake
   await save(rules, 'export const bytesMax = 1000;');
   await save(config, importing);
   // The program also ends when a failed test has killed its parent.
-  const app = `console.log('app at', process.env.TERCET_URLS, process.pid);
+  const app = `console.log('app at', process.env['TERCET_URLS'], process.pid);
     setInterval((parent) => process.kill(parent, 0), 1000, process.ppid)`;
   const dev = harness.run(['dev', '--port', '0', '--', process.execPath, '-e', app], { cwd });
   await untilPrinted(dev, 'app at');
   const [, urls = '', appPid] = /app at (\S+) (\d+)/.exec(dev.output())!;
   const url = urls.split(',')[2];
-  const quota = async () =>
-    ((await (await fetch(`${url}/_templates/_design/list`)).json()) as { bytes_max?: number }).bytes_max;
-  expect([await quota(), await connect(url!).databaseNames()]).toEqual([
-    1000,
-    expect.not.arrayContaining(['calendar']),
-  ]);
+  const admin = connect(url!, {
+    credentials: { name: 'admin', password: /the password (\w+)/.exec(dev.output())![1]! },
+  });
+  const quota = async () => (await admin.database('_templates').get('_design/list'))?.bytes_max;
+  expect([await quota(), await admin.databaseNames()]).toEqual([1000, expect.not.arrayContaining(['calendar'])]);
+  expect((await fetch(`${url}/_all_dbs`)).status).toBe(401);
 
   await save(config, configWith('bytesMax: ('));
   await untilPrinted(dev, 'Save the file to try again.');
@@ -91,8 +91,18 @@ test('tercet dev applies each save, also of an imported file and after a mistake
   await untilPrinted(dev, 'Applied tercet.config.ts.', 2);
   expect(await quota()).toBe(2000);
 
+  const push = harness.run(['push'], { cwd, environment: { TERCET_ADMIN: 'of:production' } });
+  expect([await push.exited, push.output()]).toEqual([0, expect.stringContaining('Nothing to change')]);
+
+  const byHand = harness.run(/ (serve .*) &$/m.exec(dev.output())![1]!.split(' '));
+  await waitUntil('n1 runs again', () =>
+    fetch(urls.split(',')[0]!).then(
+      ({ ok }) => ok,
+      () => false,
+    ),
+  );
   dev.child.kill('SIGTERM');
-  expect(await dev.exited).toBe(0);
+  expect([await dev.exited, await byHand.exited]).toEqual([0, 0]);
   expect(() => process.kill(Number(appPid), 0)).toThrow('ESRCH');
 }, 120_000);
 

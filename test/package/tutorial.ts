@@ -32,7 +32,6 @@ export async function followTutorial(folder: string): Promise<void> {
   await replaceIn(join(folder, 'package.json'), '-- vite', `--port ${port} -- vite --port ${port + 3}`);
   const terminal = openTerminal(folder);
   onTestFinished(terminal.close);
-  await terminal.run(`export TERCET_URL=http://127.0.0.1:${port}`);
 
   /** The next commands of the page, which have these words. */
   function next(words: string): string {

@@ -5,6 +5,7 @@ import { existsSync, realpathSync } from 'node:fs';
 import { OptionsError } from '../../core/config/config.ts';
 import { runAppSession } from '../dev/app-session.ts';
 import { DevCluster, type DevClusterOptions } from '../dev/dev-cluster.ts';
+import { defaultDevDirectory } from '../dev/directory.ts';
 import { formatDevClusterGuide } from '../dev/guide.ts';
 import { defaultConfigFile, requireConfigFile } from '../push/config-file.ts';
 import { type CliProgressReporter, createCliProgressReporter } from '../reporting/progress.ts';
@@ -28,8 +29,9 @@ const description = `Runs a cluster on this machine to try things with: real pro
 sample database "calendar" holds the public holidays of the world in the years around now and takes writes on every
 node; "ledger" has one leader; "carts" has none, and answers when a majority of its replicas has.
 
-For an app, the cluster has no sample data. It gets the app's config file at the start, and whenever you save it. A
-COMMAND, such as "vite", runs beside the nodes, and finds their addresses in the variable TERCET_URLS.`;
+For an app, the cluster has an admin, and no sample data. It gets the app's config file at the start, and whenever you
+save it. A COMMAND, such as "vite", runs beside the nodes, and finds their addresses in the variable TERCET_URLS.
+Commands such as "tercet push" and "tercet status" find these nodes and their admin in .tercet.`;
 
 /** The origins of the web pages that may use the nodes. By default these are the pages that this machine serves. */
 const corsVariable = 'TERCET_CORS_ORIGINS';
@@ -43,19 +45,20 @@ export async function runDevCommand(argv: readonly string[]): Promise<number> {
     process.stdout.write(formatCommandHelp('tercet dev [flags] [-- COMMAND]', description, devFlags));
     return 0;
   }
+  const hasDefault = command.length > 0 || existsSync(defaultConfigFile);
+  const file = read.values.get('config')?.[0] ?? (hasDefault ? defaultConfigFile : undefined);
+  if (file !== undefined) requireConfigFile(file);
   const options: DevClusterOptions = {
+    isForApp: file !== undefined,
     isFresh: read.values.has('fresh'),
     count: wholeNumber('nodes', read.values.get('nodes')?.[0] ?? '3', { min: 1, max: 9 }),
     region: read.values.get('region')?.[0],
-    directory: read.values.get('data')?.[0] ?? '.tercet',
+    directory: read.values.get('data')?.[0] ?? defaultDevDirectory,
     port: wholeNumber('port', read.values.get('port')?.[0] ?? '5984', { min: 0, max: 65_535 }),
     share: read.values.get('share')?.[0],
     corsOrigins: process.env[corsVariable] || 'loopback',
     program: realpathSync(process.argv[1]!),
   };
-  const isForApp = command.length > 0 || existsSync(defaultConfigFile);
-  const file = read.values.get('config')?.[0] ?? (isForApp ? defaultConfigFile : undefined);
-  if (file !== undefined) requireConfigFile(file);
   if (file !== undefined && options.share !== undefined)
     throw new OptionsError(`--share is for the example apps, and ${file} makes this the cluster of your own app.`);
   const progress = createCliProgressReporter(process.stdout, () => performance.now());
@@ -72,7 +75,14 @@ export async function runDevCommand(argv: readonly string[]): Promise<number> {
   try {
     const running = await unlessStopped(cluster.start());
     if (running && file !== undefined)
-      code = await runAppSession({ ...running, file, command, progress, signal: stop.signal });
+      code = await runAppSession({
+        nodes: running.nodes,
+        directory: options.directory,
+        file,
+        command,
+        progress,
+        signal: stop.signal,
+      });
     else {
       const guide = running && (await unlessStopped(cluster.addSamples(running)));
       if (guide) progress.print(`\nTercet is running.\n\n${formatDevClusterGuide(guide)}`);

@@ -2,17 +2,18 @@
 
 import { watchFile } from 'node:fs';
 import { OptionsError } from '../../core/config/config.ts';
-import { createRunningNodeClient, NodeAdminRequestError } from '../admin/running-node-client.ts';
+import { NodeAdminRequestError } from '../admin/running-node-client.ts';
 import { loadAppSpec } from '../push/config-file.ts';
 import { pushApp } from '../push/push-app.ts';
 import type { CliProgressReporter } from '../reporting/progress.ts';
+import { findAppNode } from './app-admin.ts';
 
 /** Polling follows a path, also when an editor saves by renaming a new file onto it. */
 const pollMs = 250;
 
 export interface ConfigWatcherOptions {
   readonly file: string;
-  readonly urls: readonly string[];
+  readonly directory: string;
   readonly progress: CliProgressReporter;
 }
 
@@ -31,20 +32,21 @@ export function watchAppConfig(options: ConfigWatcherOptions): Promise<void> {
   return pushing;
 }
 
-async function pushAndReport({ file, progress, urls }: ConfigWatcherOptions, onFile: (path: string) => void) {
+async function pushAndReport({ directory, file, progress }: ConfigWatcherOptions, onFile: (path: string) => void) {
   try {
     const app = await loadAppSpec(file, onFile);
-    const { changes } = await pushApp(app, { node: await findRunningNode(urls), progress });
-    progress.print(changes === 0 ? `The nodes match ${file}.` : `Applied ${file}.`);
+    const node = await findAppNode(directory);
+    if (node === undefined) throw new NodeAdminRequestError('No node runs.');
+    const { changes, needsSwitch } = await pushApp(app, { node, progress });
+    progress.print(
+      needsSwitch
+        ? `Applied ${file}, except for the switch.`
+        : changes > 0
+          ? `Applied ${file}.`
+          : `The nodes match ${file}.`,
+    );
   } catch (error) {
     if (!(error instanceof OptionsError || error instanceof NodeAdminRequestError)) throw error;
     progress.print(`tercet: ${error.message}\nSave the file to try again.`);
   }
-}
-
-/** Developers kill nodes to see what their app does. */
-function findRunningNode(urls: readonly string[]) {
-  const nodes = urls.map((url) => createRunningNodeClient(url));
-  const answers = nodes.map((node) => node.json('GET', '/', { timeoutMs: 5_000 }).then(() => node));
-  return Promise.any(answers).catch(() => nodes[0]!);
 }

@@ -6,11 +6,14 @@
  */
 
 import { existsSync, realpathSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { delimiter, join } from 'node:path';
 import { OptionsError } from '../../core/config/config.ts';
 import { type FreePortSearchResult, findFreePorts } from '../../core/runtime/free-ports.ts';
 import { formatLogLineForTerminal } from '../../core/runtime/pino-logger.ts';
+import { packageDirectory } from '../../core/runtime/version.ts';
 import type { CliProgressReporter } from '../reporting/progress.ts';
+import { prepareAppAdmin } from './app-admin.ts';
 import {
   clearDevClusterDirectory,
   type DevClusterDirectory,
@@ -25,7 +28,6 @@ import { type DevClusterGuide, quoteShellArgument } from './guide.ts';
 import { checkDevProxyOptions, startDevLanProxy } from './lan-proxy.ts';
 import { type DevNodeProcess, startDevNodeProcess } from './node-process.ts';
 import { stopOrphanedDevNodes } from './orphaned-nodes.ts';
-import { packageFilePath, resolveModulePath } from './package-files.ts';
 import { readSampleCalendar } from './sample-data.ts';
 import { loadSampleDatabases } from './sample-databases.ts';
 
@@ -36,6 +38,8 @@ const appsPortDistance = 9;
 
 export interface DevClusterOptions {
   readonly isFresh: boolean;
+  /** An app's nodes have a server admin. Otherwise everybody is one. */
+  readonly isForApp: boolean;
   readonly count: number;
   /** The region of all nodes; undefined: each has its own. */
   readonly region: string | undefined;
@@ -66,7 +70,7 @@ export class DevCluster {
         'A region of two nodes takes no writes while one is away: use three, or leave out --region.',
       );
     if (options.share !== undefined)
-      checkDevProxyOptions({ address: options.share, directory: packageFilePath('dist', 'examples') });
+      checkDevProxyOptions({ address: options.share, directory: join(packageDirectory, 'dist', 'examples') });
     this.#options = options;
     this.#progress = progress;
   }
@@ -90,14 +94,14 @@ export class DevCluster {
   async addSamples({ directory, nodes }: RunningDevNodes): Promise<DevClusterGuide> {
     const [options, progress] = [this.#options, this.#progress];
     const events = readSampleCalendar(
-      packageFilePath('dist', 'sample', 'calendar.ndjson.gz'),
+      join(packageDirectory, 'dist', 'sample', 'calendar.ndjson.gz'),
       new Date().getFullYear(),
     );
     return {
       nodes,
       ...(await loadSampleDatabases(nodes, events, progress)),
       ...(await startApps(options, nodes, directory)),
-      pouchdb: resolveModulePath('pouchdb'),
+      pouchdb: resolveFrom('pouchdb'),
       pouchdbData: join(directory.path, pouchdbSampleDirectoryName),
       executable: nodeProgram(),
       program: options.program,
@@ -120,6 +124,7 @@ export class DevCluster {
   #startNodes(names: readonly string[], ports: readonly number[], directory: DevClusterDirectory) {
     const progress = this.#progress;
     const peers = names.map((name, index) => `${name}=http://127.0.0.1:${ports[index]}`).join(',');
+    const admin = this.#options.isForApp ? prepareAppAdmin(directory) : [];
     progress.show(`Starting ${names.length} nodes…`);
     for (const [index, name] of names.entries()) {
       const [listen, data] = [`127.0.0.1:${ports[index]}`, join(directory.path, name)];
@@ -127,7 +132,7 @@ export class DevCluster {
       const command = [
         ...[nodeProgram(), this.#options.program, 'serve', '--node', name, '--listen', listen],
         ...['--data', data, '--peers', peers, '--region', region, '--cluster', directory.cluster],
-        ...['--log-level', 'warn', '--cors-origins', this.#options.corsOrigins],
+        ...['--log-level', 'warn', '--cors-origins', this.#options.corsOrigins, ...admin],
       ];
       // The developer has made these changes, and needs no line about each.
       const onLog = (line: string) =>
@@ -148,7 +153,7 @@ async function startApps(
   data: DevClusterDirectory,
 ): Promise<Pick<DevClusterGuide, 'apps' | 'invitation'>> {
   const { ports } = await findFreePorts(port === 0 ? 0 : port + appsPortDistance, share ? 2 : 1);
-  const served = { directory: packageFilePath('dist', 'examples'), nodes };
+  const served = { directory: join(packageDirectory, 'dist', 'examples'), nodes };
   const invitation =
     share &&
     (await startDevLanProxy({ ...served, port: ports[1]!, address: share, key: loadOrCreateDevProxyKey(data) }));
@@ -187,4 +192,13 @@ function nodeProgram(): string {
 
 function formatLogLine(line: string, name: string): string {
   return line.startsWith('{') ? formatLogLineForTerminal(line).trimEnd() : `${name}: ${line}`;
+}
+
+function resolveFrom(specifier: string): string | undefined {
+  try {
+    return createRequire(import.meta.url).resolve(specifier);
+  } catch {
+    // The package is optional, so it is normal that it is not installed.
+    return undefined;
+  }
 }

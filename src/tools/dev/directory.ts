@@ -1,12 +1,13 @@
 /**
  * The directory in which `tercet dev` keeps the data of its nodes. A marker file shows that `tercet dev` made it.
- * Starting over deletes only the nodes that this file lists, PouchDB's copy and the key, and nothing that a running
+ * Starting over deletes only the nodes that this file lists, PouchDB's copy and the keys, and nothing that a running
  * node has open.
  *
  *   .tercet/dev.json           { "createdBy": "tercet dev", "cluster": "…32 hex…", "nodes": ["n1", "n2", "n3"], "run": … }
  *   .tercet/n1/                a node's data directory
  *   .tercet/pouchdb-calendar/  PouchDB's copy
  *   .tercet/share-key          the key of the invitation for phones
+ *   .tercet/admin.json         the server admin of an app's cluster
  */
 
 import { randomBytes } from 'node:crypto';
@@ -38,7 +39,9 @@ interface Marker extends Omit<DevClusterDirectory, 'path' | 'run'> {
   readonly run?: DevClusterProcessRecord;
 }
 
+export const defaultDevDirectory = '.tercet';
 export const pouchdbSampleDirectoryName = 'pouchdb-calendar';
+export const appAdminFileName = 'admin.json';
 
 const markerName = 'dev.json';
 const keyName = 'share-key';
@@ -62,7 +65,7 @@ export function findDevClusterDirectory(directory: string): DevClusterDirectory 
 
 /** Deletes the data of all nodes. None of them may be running. */
 export function clearDevClusterDirectory({ path, nodes }: DevClusterDirectory): void {
-  for (const name of [...nodes, pouchdbSampleDirectoryName, keyName])
+  for (const name of [...nodes, pouchdbSampleDirectoryName, keyName, appAdminFileName])
     rmSync(join(path, name), { recursive: true, force: true });
 }
 

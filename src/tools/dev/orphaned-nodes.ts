@@ -12,7 +12,9 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { OptionsError } from '../../core/config/config.ts';
+import { basicAuthorization } from '../../sdk/client/requests/wire.ts';
 import { isLevelDbLocked } from '../../storage/store/leveldb-open.ts';
+import { readAppAdmin } from './app-admin.ts';
 import type { DevClusterDirectory } from './directory.ts';
 
 const requestTimeoutMs = 2_000;
@@ -85,14 +87,15 @@ function isAlive(pid: number): boolean {
 }
 
 /** The process id of the node, if the process that answers at its URL is that node. */
-async function pidOf({ cluster, run }: DevClusterDirectory, name: string): Promise<number | undefined> {
+async function pidOf({ cluster, path, run }: DevClusterDirectory, name: string): Promise<number | undefined> {
   const url = run?.nodes.find((node) => node.name === name)?.url;
   if (url === undefined) return undefined;
   try {
-    const welcome = await fetchJson(url);
-    const node = await fetchJson(`${url}/_node/_local`);
-    if (welcome.uuid !== cluster || node.name !== name) return undefined;
-    const { pid } = await fetchJson(`${url}/_node/_local/_system`);
+    if ((await fetchJson(url)).uuid !== cluster) return undefined;
+    const admin = readAppAdmin(path);
+    const login = admin && { authorization: basicAuthorization(admin.name, admin.password) };
+    if ((await fetchJson(`${url}/_node/_local`, login)).name !== name) return undefined;
+    const { pid } = await fetchJson(`${url}/_node/_local/_system`, login);
     return typeof pid === 'number' && Number.isSafeInteger(pid) && pid > 1 ? pid : undefined;
   } catch {
     // No process answers, or an unknown one. The caller then reports that the directory is in use.
@@ -100,7 +103,7 @@ async function pidOf({ cluster, run }: DevClusterDirectory, name: string): Promi
   }
 }
 
-async function fetchJson(url: string): Promise<Readonly<Record<string, unknown>>> {
-  const response = await fetch(url, { signal: AbortSignal.timeout(requestTimeoutMs), redirect: 'error' });
+async function fetchJson(url: string, headers = {}): Promise<Readonly<Record<string, unknown>>> {
+  const response = await fetch(url, { headers, signal: AbortSignal.timeout(requestTimeoutMs), redirect: 'error' });
   return (await response.json()) as Readonly<Record<string, unknown>>;
 }

@@ -6,8 +6,10 @@
  * are there already are reported as conflicts, which do no harm.
  */
 
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
+import { packageDirectory } from '../../core/runtime/version.ts';
 import {
   adminRequestTimeoutMs,
   createDatabaseIfMissing,
@@ -22,7 +24,6 @@ import { formatCount } from '../reporting/counts.ts';
 import type { CliProgressReporter } from '../reporting/progress.ts';
 import type { DevClusterGuide } from './guide.ts';
 import type { DevNodeProcess } from './node-process.ts';
-import { packageFilePath } from './package-files.ts';
 import {
   type SampleCalendarEvent,
   sampleLedgerEntries,
@@ -163,7 +164,7 @@ export async function setUpExampleAppSharing(nodeUrl: string): Promise<void> {
 
 /** Here the apps' databases are multi-leader, so that people can try conflicts between nodes. */
 export async function pushExampleTemplates(node: RunningNodeClient): Promise<void> {
-  const app = await loadAppSpec(packageFilePath('examples', defaultConfigFile));
+  const app = await loadAppSpec(join(packageDirectory, 'examples', defaultConfigFile));
   const templates = app.templates.map(({ document, name, replication: { fields, resolver } }) => {
     const replication = { strategy: 'multi-leader', resolver, ...(fields !== undefined && { fields }) };
     return { name, replication, document: { ...document, replication } };

@@ -93,7 +93,7 @@ describe('a function', () => {
       'validate: (item) => (isNaN(item.n) ? "No." : undefined)',
       'It uses isNaN',
     ],
-    ['a global of Node', '', 'validate() { return process.env.REASON; }', 'It uses process'],
+    ['a global of Node', '', 'validate() { return process.title; }', 'It uses process'],
     ['a default of a parameter', 'const max = 1;', 'validate(item, old, user, limit = max) {}', 'It uses max'],
     [
       'a constant in an upgrade that nodes need',

@@ -1,4 +1,4 @@
-/** Builds the HTTP client of the admin commands of the CLI from `--url`, `--user`, `--tls-ca` and the environment. */
+/** Builds the HTTP client of the admin commands of the CLI from `--url`, `--user`, `--tls-ca`, the environment, or an app's `tercet dev`. */
 
 import { unescape as percentDecoded } from 'node:querystring';
 import { OptionsError } from '../../../core/config/config.ts';
@@ -10,12 +10,14 @@ import {
   NodeAdminRequestError,
   type RunningNodeClient,
 } from '../../admin/running-node-client.ts';
+import { findAppNode } from '../../dev/app-admin.ts';
+import { defaultDevDirectory } from '../../dev/directory.ts';
 import type { CliFlagTable, CliFlagValues } from './flags.ts';
 
 export const nodeConnectionFlags = {
   url: {
     value: 'URL',
-    help: 'A node of the cluster, or a proxy with its path, such as https://db.example/eu1\n(default http://127.0.0.1:5984, or TERCET_URL).',
+    help: 'A node of the cluster, or a proxy with its path, such as https://db.example/eu1\n(default TERCET_URL, the app\'s nodes of "tercet dev", or http://127.0.0.1:5984).',
   },
   'tls-ca': { value: 'FILE', help: "Certificates of authorities to trust beside the system's (or TERCET_TLS_CA)." },
   user: {
@@ -36,7 +38,10 @@ export async function createNodeClientFromFlags(
 ): Promise<RunningNodeClient> {
   // A file of variables that was saved on Windows leaves a carriage return in each value.
   const variable = (name: string) => environment[name]?.replace(/[\r\n]+$/, '') || undefined;
-  const text = values.get('url')?.[0] ?? variable('TERCET_URL') ?? urlDefault;
+  const named = values.get('url')?.[0] ?? variable('TERCET_URL');
+  const ofApp = values.has('user') ? undefined : await findAppNode(defaultDevDirectory, named);
+  if (ofApp !== undefined) return ofApp;
+  const text = named ?? urlDefault;
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (url === undefined || !/^https?:$/.test(url.protocol)) {
     throw new OptionsError(`"${text}" is no URL of a node: write --url ${urlDefault}.`);
