@@ -73,8 +73,10 @@ export class RuledWorld extends LoneNode {
   }
 
   /** A device that has synced once, unless it `isNew`. Each call opens a tab, and closes it after the work. */
-  async person(name: string, { errorMs = 0, isNew, open = openDevice, ...options }: PersonOptions = {}) {
-    const storage = memoryStorage();
+  async person(
+    name: string,
+    { errorMs = 0, isNew, open = openDevice, storage = memoryStorage(), ...options }: PersonOptions = {},
+  ) {
     const tab = <Result>(line: Line | undefined, work: (cards: Cards, device: Device) => Promise<Result>) =>
       clockErrorMs.run(errorMs, async () => {
         const between: typeof fetch = (url, init) => {
@@ -105,6 +107,7 @@ interface PersonOptions extends DatabaseOptions<Card> {
   readonly errorMs?: number;
   readonly isNew?: boolean;
   readonly open?: typeof openDevice;
+  readonly storage?: ReturnType<typeof memoryStorage>;
 }
 
 export function editCard(cards: Cards, change: (card: Card) => Card): Promise<unknown> {

@@ -44,14 +44,14 @@ export function checkPushedFieldVersions<Leaf extends VersionedDocument>(
   leaves: readonly Leaf[],
   judge: DetourJudge,
 ): { readonly fieldVersions: string | undefined; readonly overwritten: readonly Leaf[] } {
-  const { dropped, isDeletion, origin, times } = edit.vector;
+  const { dropped, isDeletion, origin, ruledBy, times } = edit.vector;
   const checked = { ...edit, vector: checkField(edit, bases, leaves, { judge, path: [] }).vector };
   const known = [...bases, { ...edit, value: undefined, vector: emptyVersionVector }];
   const unseenOf = (fields: readonly VersionedField[], other: Pick<VersionedField, 'value' | 'vector'>) =>
     JSON.stringify(findUnseenFieldWrites(fields, other));
   const overwritten = leaves.filter((leaf) => unseenOf(known, leaf) !== unseenOf([...known, checked], leaf));
   const isDroppedSeen = dropped && unseenOf(known, { value: undefined, vector: dropped }) === undefined;
-  const vector = { ...checked.vector, origin, isDeletion, dropped: isDroppedSeen ? dropped : undefined };
+  const vector = { ...checked.vector, origin, ruledBy, isDeletion, dropped: isDroppedSeen ? dropped : undefined };
   // The sender cannot give an accepted write another time.
   const accepted = joinWriteTimes([...bases, ...leaves].map((each) => each.vector));
   const allTimes = new Map([...joinWriteTimes([edit.vector]), ...accepted]);

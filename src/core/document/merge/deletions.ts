@@ -198,7 +198,7 @@ function personalWritesOf(side: FieldVersions): PersonalWrite[] {
   const all = vectors.flatMap((vector) =>
     listVersionVectorWriteIds(vector).map((writeId) => ({
       writeId,
-      isReplaced: !vector.heads.includes(writeId) && !vector.heads.some(isUpgradeWrite),
+      isReplaced: !vector.heads.includes(writeId) && vector.heads.some((head) => !isUpgradeWrite(head)),
       mayBeCrowd: isCrowded(vector) && writeId === revisionOfWrite(writeId),
     })),
   );

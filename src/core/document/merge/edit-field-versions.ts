@@ -24,6 +24,7 @@ import {
   versionedSubfieldOf,
   writeIdOfRevision,
 } from './field-versions.ts';
+import { type RenamedField, vectorsOfRenamedField } from './renamed-fields.ts';
 import { type DocumentUpgrade, describeUpgrade, vectorAfterUpgrade } from './upgrade-writes.ts';
 
 const runsMax = 20_000;
@@ -94,12 +95,16 @@ export interface FieldWriteIdOptions {
   readonly replaces?: RevisionId | undefined;
   /** Another replica may make the same revision, for a repeated request. Both must then give it the same tallies. */
   readonly isRepeatable?: boolean | undefined;
+  /** The author may not have heard of the present `fields`. */
+  readonly isOfDevice?: boolean | undefined;
   /** The last edit of the document by the author of a repeatable one. The author names each revision for one edit only. */
   readonly follows?: RevisionId | undefined;
   /** The edit gives the document a new shape. Its differences are nobody's changes, and are not counted or dated. */
   readonly isUpgrade?: boolean | undefined;
   /** Only of an upgrade. See upgrade-writes.ts. */
   readonly converted?: readonly FieldPathAndValue[] | undefined;
+  /** The fields that the author's app has renamed. */
+  readonly renamed?: readonly RenamedField[] | undefined;
   /** Writes that the difference from the parent may not show, the oldest first. */
   readonly knownWrites?: readonly KnownWrite[] | undefined;
 }
@@ -118,12 +123,12 @@ export function computeEditFieldVersions(
   value: JsonObject,
   author: FieldWriteIdOptions,
 ): FieldVersions {
-  const { converted = [], digest, replaces, knownWrites = [] } = author;
+  const { converted = [], digest, replaces, knownWrites = [], renamed = [] } = author;
   const [treeParent] = parents;
   assert(treeParent, 'only an edit with a parent is compared');
   const { origin } = treeParent.vector;
   const replaced = replaces && writeIdOfRevision(replaces, digest);
-  const upgraded = author.isUpgrade ? describeUpgrade(treeParent, value, converted) : undefined;
+  const upgraded = author.isUpgrade ? describeUpgrade(treeParent, value, converted, renamed) : undefined;
   const context = { ...author, writeId: writeIdOfRevision(revision, digest), replaced, upgraded, writes: 0 };
   const fields = subfieldVectorsAfterEdit(parents, value, '', context);
   const sources = parents.map(({ vector }) => vector);
@@ -134,7 +139,11 @@ export function computeEditFieldVersions(
     path,
     writeId: writeIdOfRevision(ancestor, digest),
   }));
-  return { ...withWrites({ ...treeParent, value, vector }, writes), origin };
+  const edit = { ...treeParent, value, vector: withWrites({ ...treeParent, value, vector }, writes) };
+  const own = upgraded ? undefined : context.writeId;
+  const moved = renamed.flatMap((each) => vectorsOfRenamedField(each, parents, edit, own));
+  const members = moved.length > 0 ? { ...edit.vector.members, ...Object.fromEntries(moved) } : edit.vector.members;
+  return { ...edit.vector, members, origin };
 }
 
 interface WriteAtPath {

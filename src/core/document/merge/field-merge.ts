@@ -27,6 +27,7 @@ import {
   type FieldVersionVector,
   type FieldWriteId,
   isDefaultWrite,
+  isMovedWrite,
   isTextWithState,
   isUpgradeWrite,
   listVersionVectorWriteIds,
@@ -36,6 +37,7 @@ import {
   versionedFieldNamesOf,
   versionedSubfieldOf,
 } from './field-versions.ts';
+import { realWritesOf } from './renamed-fields.ts';
 import { isTallyable, joinTallies, type TalliedSide, type TalliedValue } from './tallies.ts';
 import { isUnverifiedWrite } from './unverified-writes.ts';
 import { latestWriteTime, type WriteTimes } from './write-times.ts';
@@ -84,7 +86,9 @@ export function survivingFieldValues(
     // A value that was replaced itself replaces nothing. So vectors that contradict each other make a conflict.
     const newer = views.filter((other) => other.heads.length === 0 || !other.heads.every(knows));
     const replaces = (other: (typeof views)[number], head: FieldWriteId) =>
-      other.knows(head) || (isDefaultWrite(head) && replacesDefault(other.group.vector, group.vector));
+      other.knows(head) ||
+      (isMovedWrite(head) && replacesMovedWrite(other.group.vector, realWritesOf(group.vector, [head]))) ||
+      (isDefaultWrite(head) && replacesDefault(other.group.vector, group.vector));
     if (isCumulative)
       return !newer.some((other) => other.heads.length > 0 && heads.every((head) => replaces(other, head)));
     // A field without heads was never there, or its removal is forgotten.
@@ -97,7 +101,11 @@ export function survivingFieldValues(
   const chosen = unseen.filter(({ vector }) => !vector.heads.every(isDropped));
   const live = chosen.length > 0 ? chosen : unseen;
   if (isCumulative) return live;
-  const replaced = groups.filter((group) => !live.includes(group)).map(({ vector }) => vector);
+  // A value that lives on under a new name is not replaced, and its rivals must not seem to have seen it.
+  const moved = live.flatMap(({ vector }) => realWritesOf(vector));
+  const replaced = groups
+    .filter((group) => !live.includes(group) && !group.vector.heads.some((head) => moved.includes(head)))
+    .map(({ vector }) => vector);
   // The past of a default tells what a person must have seen to replace it, and a field that was never there adds nothing to that.
   const written = replaced.filter(({ heads }) => heads.length > 0);
   return live.map(({ vector, ...group }) => ({
@@ -106,10 +114,15 @@ export function survivingFieldValues(
   }));
 }
 
+/** See renamed-fields.ts. A field that was never there lists the birth of its object, but replaces nothing. */
+function replacesMovedWrite({ heads, past }: FieldVersionVector, real: readonly FieldWriteId[]): boolean {
+  return heads.length > 0 && real.some(createSeenWritePredicate(past));
+}
+
 /** See upgrade-writes.ts. The history of the revision does not count, because it has edits that were merged in after the person wrote. */
 function replacesDefault(written: FieldVersionVector, { past }: FieldVersionVector): boolean {
   const hasSeen = createSeenWritePredicate(listVersionVectorWriteIds(written));
-  return !written.heads.every(isUpgradeWrite) && past.every(hasSeen);
+  return written.heads.some((head) => isMovedWrite(head) || !isUpgradeWrite(head)) && past.every(hasSeen);
 }
 
 /** Version vectors keep only the latest writes. The history of the revision tells of older ones. */
@@ -244,7 +257,8 @@ export function mergeDocumentsByField(
 ): readonly MergedConflictSide[] {
   const contested = new Map(documents.map(({ descendsFrom }, at) => [descendsFrom, [ownValues[at]]]));
   assert(contested.size === documents.length, 'each document has a key of its own');
-  const choose = choiceOf(documents, { contested, dropped, scope, times });
+  const renamed = new Set<RevisionKey>();
+  const choose = choiceOf(documents, { contested, dropped, renamed, scope, times });
   const sides: (MergedConflictSide & { readonly visible: Set<unknown> })[] = [];
   for (const [at, { descendsFrom }] of documents.entries()) {
     const values = contested.get(descendsFrom)!;
@@ -252,7 +266,7 @@ export function mergeDocumentsByField(
     const isVisible = (value: unknown) => sides.slice(0, sidesMax).some(({ visible }) => visible.has(value));
     const visible = new Set([ownValues[at]]);
     if (side) side.indexes.push(at);
-    else if (!values.every(isVisible)) {
+    else if (!values.every(isVisible) || renamed.has(descendsFrom)) {
       sides.push({ ...choose(descendsFrom, visible), visible, indexes: [at] });
       assert(
         values.every((value) => visible.has(value)),
@@ -266,13 +280,15 @@ export function mergeDocumentsByField(
 interface FieldMergeContext {
   /** Collects the contested values of each revision. */
   readonly contested: ReadonlyMap<RevisionKey, unknown[]>;
+  /** Collects the revisions that lack a contested old name. In a side that has it, the upgrade would hide their value of the new name. */
+  readonly renamed: Set<RevisionKey>;
   readonly dropped: readonly FieldVersionVector[];
   readonly scope: FieldRuleScope;
   readonly times: WriteTimes;
 }
 
 function choiceOf(fields: readonly VersionedField[], context: FieldMergeContext): Choice {
-  const { contested, dropped, scope, times } = context;
+  const { contested, dropped, renamed, scope, times } = context;
   const isCumulative = fields.some(({ value }) => isTallyable(scope.rule, value));
   const joined = isCumulative ? joinTalliedFields(fields, scope.rule) : fields;
   const surviving = survivingFieldValues(joined, dropped, isCumulative);
@@ -288,10 +304,13 @@ function choiceOf(fields: readonly VersionedField[], context: FieldMergeContext)
     for (const { descendsFrom } of group.fields) {
       contested.get(descendsFrom)!.push(choice);
       own.set(descendsFrom, choice);
+      if (group.key === '' && group.vector.heads.some(isMovedWrite)) renamed.add(descendsFrom);
     }
   return (revisionKey, visible) => {
     // A side that showed another value than that of its ancestor would seem to have replaced it.
-    const choice = own.get(revisionKey) ?? (choices.find(([{ vector }]) => vector.heads.some(revisionKey)) ?? first)[1];
+    const inherited = ([{ vector }]: (typeof choices)[number]) =>
+      [...vector.heads, ...realWritesOf(vector)].some(revisionKey);
+    const choice = own.get(revisionKey) ?? (choices.find(inherited) ?? first)[1];
     return choice(revisionKey, visible.add(choice));
   };
 }

@@ -55,6 +55,8 @@ export interface FieldVersions extends FieldVersionVector {
   readonly outline?: JsonObject | undefined;
   /** See write-times.ts. Exactly the field versions that were recorded under `fields` have this. */
   readonly times?: Readonly<Record<FieldWriteId, number>> | undefined;
+  /** Only of a device's edit: a hash of the `fields` that it knew (ruled-revisions.ts). */
+  readonly ruledBy?: string | undefined;
 }
 
 /** A field as one revision has it. The value of a missing field is undefined. */
@@ -104,8 +106,10 @@ export function asUpgradeWrite(writeId: FieldWriteId, kind: keyof typeof upgrade
 }
 
 export const isDefaultWrite = (writeId: FieldWriteId) => writeId.includes(upgradeRunPrefixes.default);
+/** See renamed-fields.ts. */
+export const isMovedWrite = (writeId: FieldWriteId) => writeId.includes('-_');
 export const isUpgradeWrite = (writeId: FieldWriteId) =>
-  isDefaultWrite(writeId) || writeId.includes(upgradeRunPrefixes.change);
+  isDefaultWrite(writeId) || isMovedWrite(writeId) || writeId.includes(upgradeRunPrefixes.change);
 
 export const generationOfWrite = (writeId: FieldWriteId) => Number.parseInt(writeId, 10);
 const latestFirst = (a: FieldWriteId, b: FieldWriteId) =>

@@ -18,7 +18,7 @@ import {
   type FieldVersionVector,
   writeIdOfRevision,
 } from './field-versions.ts';
-import { ruledForeignRevision, ruledLocalEdit, withStoredTallies } from './ruled-revisions.ts';
+import { ruledForeignRevision, ruledLocalEdit, ruledOutdatedEdit, withStoredTallies } from './ruled-revisions.ts';
 import { isCounterTally } from './tallies.ts';
 import {
   type DocumentHistoryReader,
@@ -60,7 +60,7 @@ export function fieldVersionsForLocalEdit(
   return encodeTombstoneVersions({ ...tombstone, counts: countsOf(tallied, rules) });
 }
 
-/** @param given the field versions that the client has brought, if any. Under rules, those that were made without rules are completed */
+/** @param given the field versions that the client has brought, if any. Under rules, those that were made without them are completed */
 export function fieldVersionsForForeignRevision(
   history: DocumentHistoryReader,
   revision: RevisionId,
@@ -71,12 +71,13 @@ export function fieldVersionsForForeignRevision(
   const { deleted } = revisionGraphNodeOf(graph, revision);
   const brought = given === undefined ? undefined : decodeFieldVersions(given);
   if (deleted && brought?.times && !brought.counts) return withCountsOfAncestor(history, revision, brought);
-  if (given !== undefined && (!rules || brought?.times)) return given;
+  const isKnown = (ancestor: RevisionId) => withInitialFieldVersions(history, ancestor) !== undefined;
+  const completed = rules && brought && ruledOutdatedEdit(history, revision, brought, isKnown);
+  if (given !== undefined && (!rules || brought?.times)) return (completed && encodeFieldVersions(completed)) ?? given;
   const own = brought
     ? { ...withInitialFieldVersions(history, revision)!, vector: brought }
     : deriveFieldVersionsFromAncestors(history, revision, runs);
   if (own === undefined) return undefined;
-  const isKnown = (ancestor: RevisionId) => withInitialFieldVersions(history, ancestor) !== undefined;
   const vector = rules ? ruledForeignRevision(history, [revision, own], { isTraced: !brought, isKnown }) : own.vector;
   if (vector === undefined || !deleted) return vector && encodeFieldVersions(vector);
   if (brought) return withCountsOfAncestor(history, revision, vector);

@@ -14,14 +14,17 @@ import {
   type RevisionGraphNode,
   revisionGraphNodeOf,
 } from '../graph/revision-graph.ts';
+import { canonicalStoredJson } from '../json/canonical-json.ts';
 import type { FieldWriteIdOptions } from './edit-field-versions.ts';
 import { differsOnlyInFieldRuleFlag, wasMadeUnderFieldRules } from './field-rule-flags.ts';
 import { documentRuleScope } from './field-rules.ts';
-import { type FieldVersions, writeIdOfRevision } from './field-versions.ts';
+import { digestOfString, type FieldVersions, writeIdOfRevision } from './field-versions.ts';
+import { withMovedWriteTimes } from './renamed-fields.ts';
 import {
   formatTallies,
   withAllTalliesWritten,
   withCountersOfOutline,
+  withMissingTallies,
   withStartingTallies,
   withTalliesAfterEdit,
 } from './tallied-fields.ts';
@@ -42,10 +45,10 @@ export function withStoredTallies(
   revision: RevisionId,
   given: RevisionWithFieldVersions,
 ): RevisionWithFieldVersions {
-  const { digest, rules, timeOf } = history;
+  const { digest, graph, rules, timeOf } = history;
   const [stored, writeId] = [readStoredFieldVersions(history, revision), writeIdOfRevision(revision, digest)];
   const own = given.isOutline ? { ...given, value: withCountersOfOutline(given.value, given.vector) } : given;
-  const vector = withStartingTallies(own, stored, [revision, writeId], documentRuleScope(rules));
+  const vector = withStartingTallies(own, stored, [revision, writeId, graph], documentRuleScope(rules));
   if (vector.times || generationOf(revision) > 1) return { ...own, vector };
   return { ...own, vector: withWriteTimes(vector, timesAfterEdit([], writeId, timeOf?.(revision))) };
 }
@@ -58,7 +61,7 @@ export function ruledLocalEdit(
   history: DocumentHistoryReader,
   [revision, own]: Versioned,
   parents: readonly (RevisionWithFieldVersions | undefined)[],
-  { follows, isRepeatable, isUpgrade, runs }: FieldWriteIdOptions,
+  { follows, isOfDevice, isRepeatable, isUpgrade, renamed, runs }: FieldWriteIdOptions,
 ): FieldVersions {
   const { digest, graph, rules, timeOf } = history;
   const ids = revisionGraphNodeOf(graph, revision).parents;
@@ -73,7 +76,55 @@ export function ruledLocalEdit(
     isUpgrade,
   });
   const earlier = known.map((parent) => parent.vector);
-  return withWriteTimes(vector, timesAfterEdit(earlier, writeId, isUpgrade ? undefined : timeOf?.(revision)));
+  const times = timesAfterEdit(earlier, writeId, isUpgrade ? undefined : timeOf?.(revision));
+  const ruledBy = isOfDevice ? hashOfRules(history) : undefined;
+  return withWriteTimes({ ...vector, ruledBy }, renamed?.length ? withMovedWriteTimes(times) : times);
+}
+
+function hashOfRules({ digest, rules = {} }: DocumentHistoryReader): string {
+  return digestOfString(canonicalStoredJson(rules), digest).slice(0, 6);
+}
+
+/**
+ * Gives a device's edit the tallies of the fields that have become counters or sets without its knowing. They follow from its difference
+ * to an ancestor. Undefined when the field versions stay as they are.
+ */
+export function ruledOutdatedEdit(
+  history: DocumentHistoryReader,
+  revision: RevisionId,
+  recorded: FieldVersions,
+  isKnown: ForeignRevisionOptions['isKnown'],
+): FieldVersions | undefined {
+  if (recorded.ruledBy === undefined || recorded.ruledBy === hashOfRules(history)) return undefined;
+  const own = withInitialFieldVersions(history, revision);
+  const { areEdits, parents, writeId } = editsSinceAncestor(history, revision, isKnown);
+  if (own === undefined || !areEdits) return undefined;
+  const vector = withMissingTallies({ ...own, vector: recorded }, parents, documentRuleScope(history.rules), {
+    writeId,
+  });
+  return { ...vector, ruledBy: hashOfRules(history) };
+}
+
+/** The first parents from a revision back to the nearest known ancestor. `parents` has that ancestor, if its content is here. */
+function editsSinceAncestor(
+  history: DocumentHistoryReader,
+  revision: RevisionId,
+  isKnown: ForeignRevisionOptions['isKnown'],
+) {
+  const { digest, graph } = history;
+  const edits: RevisionGraphNode[] = [];
+  let start = findRevisionGraphNode(graph, revision);
+  while (start && (start.revision === revision || !isKnown(start.revision))) {
+    edits.push(start);
+    start = start.parents[0] && findRevisionGraphNode(graph, start.parents[0]);
+  }
+  const id = start?.revision;
+  const ancestor = id && (deriveFieldVersionsFromAncestors(history, id) ?? withInitialFieldVersions(history, id));
+  const parents = ancestor ? [withStoredTallies(history, id, ancestor)] : [];
+  const [writeId, ...skipped] = edits.map((edit) => writeIdOfRevision(edit.revision, digest)) as [string, ...string[]];
+  const isFlagged = edits.some((edit) => wasMadeUnderFieldRules(edit.revision));
+  const areEdits = !start?.deleted && edits.every((edit) => !edit.deleted && edit.parents.length < 2);
+  return { areEdits, isFlagged, parents, skipped, writeId };
 }
 
 interface ForeignRevisionOptions {
@@ -92,26 +143,16 @@ export function ruledForeignRevision(
   [revision, own]: Versioned,
   { isKnown, isTraced }: ForeignRevisionOptions,
 ): FieldVersions | undefined {
-  const { digest, graph, rules, timeOf } = history;
-  const edits: RevisionGraphNode[] = [];
-  let start = findRevisionGraphNode(graph, revision);
-  while (start && (start.revision === revision || !isKnown(start.revision))) {
-    edits.push(start);
-    start = start.parents[0] && findRevisionGraphNode(graph, start.parents[0]);
-  }
-  const id = start?.revision;
-  const ancestor = id && (deriveFieldVersionsFromAncestors(history, id) ?? withInitialFieldVersions(history, id));
-  const parents = ancestor ? [withStoredTallies(history, id, ancestor)] : [];
-  const [writeId, ...skipped] = edits.map((edit) => writeIdOfRevision(edit.revision, digest)) as [string, ...string[]];
-  const isFlagged = edits.some((edit) => wasMadeUnderFieldRules(edit.revision));
-  const isPlain = !isFlagged && !start?.deleted && edits.every((edit) => !edit.deleted && edit.parents.length < 2);
+  const { graph, rules, timeOf } = history;
+  const { areEdits, isFlagged, parents, skipped, writeId } = editsSinceAncestor(history, revision, isKnown);
+  const isPlain = areEdits && !isFlagged;
   const scope = documentRuleScope(rules);
   const counted = withTalliesAfterEdit(own, isPlain ? parents : [], scope, { writeId, skipped });
   const hidesEdits = isTraced && skipped.length > 0;
   const recorded = hidesEdits
     ? withAllTalliesWritten({ ...own, vector: counted }, scope, { writeId, skipped })
     : counted;
-  const vector = withStartingTallies({ ...own, vector: recorded }, recorded, [revision, writeId], scope);
+  const vector = withStartingTallies({ ...own, vector: recorded }, recorded, [revision, writeId, graph], scope);
   if (isFlagged && isTraced && formatTallies(vector) !== '') return undefined;
   // Traced vectors ascribe the writes of skipped edits to the last one, which was made later.
   const ms = !isTraced || (isPlain && skipped.length === 0) ? timeOf?.(revision) : undefined;

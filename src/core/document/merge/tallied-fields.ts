@@ -3,7 +3,8 @@
  * whether the difference of an edit is known. ruled-revisions.ts calls it once the version vectors are done.
  */
 
-import { generationOf, type RevisionId } from '../graph/revision.ts';
+import type { RevisionId } from '../graph/revision.ts';
+import type { RevisionGraph } from '../graph/revision-graph.ts';
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import type { FieldWriteIdOptions } from './edit-field-versions.ts';
@@ -14,7 +15,10 @@ import {
   type FieldVersions,
   type FieldVersionVector,
   type FieldWriteId,
+  generationOfWrite,
+  isUpgradeWrite,
   listVersionVectorWriteIds,
+  splitFieldWriteId,
   truncateFieldWriteHistory,
   type VersionedField,
   versionedSubfieldOf,
@@ -60,20 +64,25 @@ function mapTalliedFields<Of extends FieldVersionVector>(
 }
 
 /**
- * Gives each counter and set of a revision a tally: the recorded one, or one that begins with this revision. A first revision
- * is an edit like any other, so two people who create one document both count. A default's numbers and items are no such edit.
+ * Gives each counter and set of a revision a tally: the recorded one, or one that begins with its last write. So all revisions that
+ * have one value when the field becomes a counter begin alike. A first revision is an edit like any other, so two people who create
+ * one document both count. A default's numbers and items are no such edit.
  */
 export function withStartingTallies(
   own: VersionedDocument,
   recorded: FieldVersions | undefined,
-  [revision, writeId]: readonly [RevisionId, FieldWriteId],
+  [revision, ownId, graph]: readonly [RevisionId, FieldWriteId, RevisionGraph],
   scope: FieldRuleScope,
 ): FieldVersions {
   return mapTalliedFields(own, recorded ? [{ ...own, vector: recorded }] : [], scope, ({ value, vector }, [stored]) => {
     const tally = stored?.vector.tally;
     if (isTallyOfValue(tally, value)) return { ...vector, tally };
-    const isGiven = hasDefaultValues(revision) && (Array.isArray(value) ? value.length > 0 : value !== 0);
-    if (generationOf(revision) > 1 || isGiven) return { ...vector, tally: startTally(value, writeId) };
+    const [last, ...others] = recorded?.times ? stored!.vector.heads : [];
+    const writeId = last && others.length === 0 ? splitFieldWriteId(last)[0] : ownId;
+    const isGiven =
+      hasDefaultValues(writeId === ownId ? revision : graph.nodes.at(-1)!.revision) &&
+      (Array.isArray(value) ? value.length > 0 : value !== 0);
+    if (generationOfWrite(writeId) > 1 || isGiven) return { ...vector, tally: startTally(value, writeId) };
     return { ...vector, tally: tallyAfterEdit(emptyTalliedValue(value), value, { writeId }) };
   });
 }
@@ -93,6 +102,23 @@ export function withTalliesAfterEdit(
     const isMoved = edit.isUpgrade && start && canonicalStoredJson(start.value) !== canonicalStoredJson(field.value);
     const isOwn = start !== undefined && !isMoved && !hasBorrowedWrites(field, before);
     return { ...field.vector, tally: isOwn ? tallyAfterEdit(start, field.value, edit) : undefined };
+  });
+}
+
+/** As {@link withTalliesAfterEdit}, for the fields without a tally. The difference of one that an upgrade has changed is not the person's. */
+export function withMissingTallies(
+  own: VersionedDocument,
+  parents: readonly VersionedField[],
+  scope: FieldRuleScope,
+  edit: TalliedEdit,
+): FieldVersions {
+  const counted = { ...own, vector: withTalliesAfterEdit(own, parents, scope, edit) };
+  return mapTalliedFields(own, [counted, ...parents], scope, ({ vector }, [field, ...before]) => {
+    const inherited = before.flatMap((each) => listVersionVectorWriteIds(each.vector));
+    const isUpgraded = listVersionVectorWriteIds(vector).some(
+      (each) => isUpgradeWrite(each) && !inherited.includes(each),
+    );
+    return vector.tally || isUpgraded ? vector : field!.vector;
   });
 }
 

@@ -8,7 +8,8 @@
  * An added field may also hold a value that the upgrade has moved there. So a default lists the writes of all values that its upgrade
  * has changed or removed, and loses only to a writer who had seen those. Otherwise the field is contested.
  *
- * A value that the upgrade has *converted* in its place, whatever the other fields hold, is a default too.
+ * A value that the upgrade has *converted* in its place, whatever the other fields hold, is a default too. A value that it
+ * has only renamed keeps its writes (renamed-fields.ts).
  */
 
 import { buildDocumentFromFieldPaths, type FieldPathAndValue } from '../json/field-paths.ts';
@@ -19,6 +20,7 @@ import {
   type FieldVersionVector,
   type FieldWriteId,
   isDefaultWrite,
+  isMovedWrite,
   isUpgradeWrite,
   listVersionVectorWriteIds,
   truncateFieldWriteHistory,
@@ -26,6 +28,8 @@ import {
   versionedFieldNamesOf,
   versionedSubfieldOf,
 } from './field-versions.ts';
+import type { RenamedField } from './renamed-fields.ts';
+import { isUnverifiedWrite } from './unverified-writes.ts';
 
 /** Each default repeats these writes, and none of them may be truncated. */
 const defaultPastMax = 16;
@@ -41,8 +45,10 @@ export function describeUpgrade(
   before: VersionedField,
   next: JsonObject,
   converted: readonly FieldPathAndValue[],
+  renamed: readonly RenamedField[],
 ): DocumentUpgrade {
-  const value = buildDocumentFromFieldPaths(converted, before.value as JsonObject);
+  const value = { ...buildDocumentFromFieldPaths(converted, before.value as JsonObject) };
+  for (const { from, to } of renamed) value[from] = value[to] = undefined;
   return {
     replaced: findReplacedWrites({ ...before, value }, next),
     convertedPaths: new Set(converted.map(([path]) => path.map((name) => JSON.stringify(name)).join(''))),
@@ -84,7 +90,9 @@ export function vectorAfterUpgrade(
  */
 export function hasEditAgainstUpgrade(sides: readonly VersionedField[]): boolean {
   const isChange = (head: FieldWriteId) => isUpgradeWrite(head) && !isDefaultWrite(head);
-  const changes = sides.filter(({ vector: { heads } }) => heads.length > 0 && heads.every(isChange));
+  const changes = sides.filter(({ value, vector: { heads } }) =>
+    heads.some(isMovedWrite) ? value === undefined : heads.length > 0 && heads.every(isChange),
+  );
   if (changes.some((change) => sides.some((other) => isEditAgainst(change, other)))) return true;
   const written = new Set(sides.flatMap(({ vector }) => Object.keys(vector.members ?? {})));
   return [...written].some((name) => hasEditAgainstUpgrade(sides.map((side) => versionedSubfieldOf(side, name))));
@@ -92,7 +100,8 @@ export function hasEditAgainstUpgrade(sides: readonly VersionedField[]): boolean
 
 function isEditAgainst(change: VersionedField, edit: VersionedField): boolean {
   const lacks = (own: VersionedField, other: VersionedField) => findUnseenFieldWrites([own], other)?.heads.length;
-  if (edit.vector.heads.some(isUpgradeWrite) || !lacks(change, edit) || !lacks(edit, change)) return false;
+  const isNoEdit = edit.vector.heads.some(isUpgradeWrite) || edit.vector.heads.every(isUnverifiedWrite);
+  if (isNoEdit || !lacks(change, edit) || !lacks(edit, change)) return false;
   if (change.value === undefined || edit.value === undefined) return change.value === edit.value;
   const isOldShape = !edit.vector.past.some(isUpgradeWrite);
   return isOldShape && fieldValueComparisonKey(change.value) !== fieldValueComparisonKey(edit.value);

@@ -155,8 +155,10 @@ export interface DeviceWriteContext {
   readonly ownRevisions?: OwnRevisions | undefined;
   /** By id: the entries that the latest deleted documents had before. */
   readonly deleted?: ReadonlyMap<string, DeviceDocumentEntry>;
-  /** The fields of a version in the shape in which the program shows them. */
-  readonly upgradedBodyOf?: ((id: string, version: SyncedRevision) => string) | undefined;
+  /** The fields of a version in the shape in which the program shows them. `onRead` gets the names that its `upgrade` asks for. */
+  readonly upgradedBodyOf?:
+    | ((id: string, version: SyncedRevision, onRead?: (name: string) => void) => string)
+    | undefined;
 }
 
 export type DeviceEntryChange = (entry: DeviceDocumentEntry, context: DeviceWriteContext) => DeviceDocumentEntry;

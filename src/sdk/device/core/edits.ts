@@ -40,6 +40,7 @@ import {
   versionInDeviceEntry,
 } from './document-entry.ts';
 import { deviceHistoryReaderOf } from './history-reader.ts';
+import { findRenamedFields } from './upgrade-probes.ts';
 
 export interface DeviceEdit {
   readonly parents: readonly RevisionId[];
@@ -52,7 +53,7 @@ export interface DeviceEdit {
   readonly formerRev?: RevisionId | undefined;
   /** See upgraded-parents.ts. */
   readonly isUpgrade?: boolean;
-  /** See converted-fields.ts. */
+  /** See upgrade-probes.ts. */
   readonly converted?: readonly FieldPathAndValue[];
   /** Only of a first revision. */
   readonly yields?: YieldingRootKind | undefined;
@@ -206,7 +207,7 @@ function continuesYieldingSide(graph: RevisionGraph, [parent, ...others]: readon
 function fieldVersionsOfEdit(
   entry: DeviceDocumentEntry,
   graph: RevisionGraph,
-  [revision, { converted, isUpgrade, knownWrites, parents, replaces }]: readonly [RevisionId, DeviceEdit],
+  [revision, { converted, deleted, isUpgrade, knownWrites, parents, replaces }]: readonly [RevisionId, DeviceEdit],
   context: DeviceWriteContext,
 ): string | undefined {
   const { digest, runs } = context;
@@ -214,5 +215,8 @@ function fieldVersionsOfEdit(
   const author = isUpgrade
     ? { converted, digest, isUpgrade }
     : { digest, runs, replaces, knownWrites, isRepeatable: parents.length > 1 };
-  return fieldVersionsForLocalEdit(deviceHistoryReaderOf(entry, graph, context), revision, author);
+  const probed = !deleted && parents[0] && findRevisionInDeviceEntry(entry, isUpgrade ? parents[0] : revision);
+  const renamed = probed ? findRenamedFields(entry.id, probed, context) : [];
+  const history = deviceHistoryReaderOf(entry, graph, context);
+  return fieldVersionsForLocalEdit(history, revision, { ...author, renamed, isOfDevice: !deleted });
 }

@@ -42,7 +42,7 @@ import { completePartialEntry } from './partial-entries.ts';
 import { applyPulledDocument } from './pulled-documents.ts';
 import type { DocumentPushOffer } from './push-offers.ts';
 import { recordReturnedValues } from './returned-values.ts';
-import { redoUnruledEdits } from './unruled-edits.ts';
+import { redoUnruledEdits, withTalliesOfNewRules } from './unruled-edits.ts';
 
 export interface PulledDocumentBatch
   extends SyncResponseFirstLine,
@@ -150,6 +150,8 @@ function adaptToDatabase(
   };
   if (pull.isAnotherDatabase && pull.isShared) adapt(entries, disownAcknowledgedRevisions);
   if (recordsFieldVersions(context)) adapt(pending, withPresentRules);
+  if (pull.fields && JSON.stringify(pull.fields) !== JSON.stringify(facts.fields))
+    adapt(pending, (entry) => withTalliesOfNewRules(entry, context));
   if (pull.isAnotherDatabase && pull.fields) adapt(entries, flagAsFormer);
   if (pull.isPartial !== facts.isPartial) adapt(pending, flagAsPartial);
   if (pull.purges !== facts.purges) adapt(entries, forgetThatNodeHasIt);

@@ -23,6 +23,7 @@ import { resolveDeviceConflict } from './conflict-resolution.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceWriteContext,
+  deviceEntryLiveLeaves,
   encodeLeafHistory,
   type RefusedDocumentVersion,
   refusedVersionsOf,
@@ -30,6 +31,7 @@ import {
 import { withRedone } from './dropped-edits.ts';
 import { applyDeviceEdit, type DeviceEditResult, parentRevisionsForEdit } from './edits.ts';
 import { setFormerTalliesApart } from './former-tallies.ts';
+import { upgradeUnsentEdit } from './old-edits.ts';
 import { isShared } from './own-values.ts';
 import { mergeDeviceDocumentEntries, reinstateRefusedEdit } from './pulled-documents.ts';
 import { dismissRefusedEdit } from './push-offers.ts';
@@ -56,8 +58,10 @@ export function retryRefusedEdit(
   // A revision that yields goes on doing so, or its retry would replace the values that it has found.
   if (yields && entry.sides > 0)
     return resolveDeviceConflict(applyDeviceEdit(rest, { ...refused, parents: [], yields }, context).entry, context);
-  const redone = refused.endsAll ? redoDeletion(rest, refused, context) : redoRefusedEdit(rest, refused, context).entry;
-  return resolveDeviceConflict(redone, context);
+  if (refused.endsAll) return resolveDeviceConflict(redoDeletion(rest, refused, context), context);
+  const made = redoRefusedEdit(rest, refused, context);
+  const side = deviceEntryLiveLeaves(made.entry).find((each) => each.rev === made.rev);
+  return resolveDeviceConflict(side ? upgradeUnsentEdit(made.entry, side, context) : made.entry, context);
 }
 
 /** Beside the edits that have arrived since, the tombstone would only end one side, and no rule could let it win by its time. */

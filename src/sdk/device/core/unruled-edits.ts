@@ -12,8 +12,10 @@
  */
 
 import { buildRevisionGraph } from '../../../core/document/graph/revision-graph.ts';
+import { decodeFieldVersions, encodeFieldVersions } from '../../../core/document/merge/field-versions.ts';
+import { ruledOutdatedEdit } from '../../../core/document/merge/ruled-revisions.ts';
 import { isDefaultRevision } from '../../../core/document/merge/yielding-roots.ts';
-import { parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
+import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import {
   blindCut,
   type DeviceDocumentEntry,
@@ -24,9 +26,10 @@ import {
   replaceDeviceEntryGraph,
   versionInDeviceEntry,
 } from './document-entry.ts';
+import { deviceHistoryReaderOf } from './history-reader.ts';
 import { applyOwnEdit } from './own-edits.ts';
 import { withReturnedValues } from './returned-values.ts';
-import { upgraded } from './upgraded-parents.ts';
+import { canUpgrade, upgraded } from './upgraded-parents.ts';
 
 /** Undefined when the entry stays as it is. */
 export function redoUnruledEdits(
@@ -60,16 +63,15 @@ export function redoUnruledEdits(
   return applyOwnEdit(made.entry, again, { ...context, ms: tombstone.ms ?? ms }).entry;
 }
 
-/** The app gets the error of its `upgrade` when it reads the document. Here it would stop the sync of all documents. */
-function canUpgrade(
-  id: string,
-  versions: readonly (SyncedRevision | undefined)[],
-  context: DeviceWriteContext,
-): boolean {
-  try {
-    for (const version of versions) if (version) upgraded(id, version, context);
-    return true;
-  } catch {
-    return false;
-  }
+/** Gives the unsent sides the tallies of fields that have become counters or sets. A node does the same, if it gets them first. */
+export function withTalliesOfNewRules(entry: DeviceDocumentEntry, context: DeviceWriteContext): DeviceDocumentEntry {
+  const { sides, unsent } = entry;
+  if (!unsent) return entry;
+  const history = deviceHistoryReaderOf(entry, parseRevisionHistory(entry.history), context);
+  const versions = entry.versions.map((version, at) => {
+    const recorded = at < sides && unsent.includes(version.rev) && decodeFieldVersions(version.marks ?? '');
+    const ruled = recorded && ruledOutdatedEdit(history, version.rev, recorded, (each) => !unsent.includes(each));
+    return ruled ? { ...version, marks: encodeFieldVersions(ruled) ?? version.marks } : version;
+  });
+  return { ...entry, versions };
 }

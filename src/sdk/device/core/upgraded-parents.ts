@@ -9,11 +9,10 @@
  * value, and the upgrades of two different revisions do not add up.
  */
 
-import type { RevisionId } from '../../../core/document/graph/revision.ts';
+import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
 import { findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
 import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
 import { parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
-import { findConvertedFields } from './converted-fields.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceWriteContext,
@@ -23,6 +22,7 @@ import {
 } from './document-entry.ts';
 import { applyDeviceEdit, canonicalDocumentBodyOf, type DeviceEdit, type DeviceEditResult } from './edits.ts';
 import { unrounded } from './save-merge.ts';
+import { findConvertedFields } from './upgrade-probes.ts';
 
 /** The entry with the upgrades of the edit's parents, and the edit that follows those. */
 export function withUpgradedParents(
@@ -45,7 +45,8 @@ export function withUpgradedParents(
       body = canonicalDocumentBodyOf({ ...fields, yjs: parseStoredJson(next.body).yjs });
     return made.rev;
   });
-  return [entry, { ...edit, body, parents }];
+  // The first parent of a revision has the highest generation.
+  return [entry, { ...edit, body, parents: parents.sort((a, b) => generationOf(b) - generationOf(a)) }];
 }
 
 /** Undefined when the revision stays as it is. */
@@ -77,4 +78,18 @@ function upgradeOf(
 
 export function upgraded(id: string, side: SyncedRevision, { upgradedBodyOf }: DeviceWriteContext): SyncedRevision {
   return upgradedBodyOf ? { ...side, body: unrounded(upgradedBodyOf(id, side), side.body) } : side;
+}
+
+/** The app gets the error of its `upgrade` when it reads the document. Here it would stop the sync of all documents. */
+export function canUpgrade(
+  id: string,
+  versions: readonly (SyncedRevision | undefined)[],
+  context: DeviceWriteContext,
+): boolean {
+  try {
+    for (const version of versions) if (version) upgraded(id, version, context);
+    return true;
+  } catch {
+    return false;
+  }
 }

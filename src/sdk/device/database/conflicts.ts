@@ -44,6 +44,10 @@ function conflictOf<Body>(
   database.sideReads.noteSides(id);
   const sides = distinctSidesOf(entry, facts);
   const base = findRevisionInDeviceEntry(entry, conflictAncestorOf(parseRevisionHistory(entry.history))[0]);
+  const toComparable = (version: SyncedRevision) => ({
+    ...JSON.parse(JSON.stringify({ ...database.parseDocument(id, version), _id: undefined, _rev: undefined })),
+    _attachments: Object.fromEntries(version.attachments?.map(({ digest, name }) => [name, digest]) ?? []),
+  });
   const toPublicValue = ({ kind, ...field }: FieldValueOrMissing) => field;
   return {
     id,
@@ -60,13 +64,6 @@ function conflictOf<Body>(
         sides: values.map(toPublicValue),
       }),
     ),
-  };
-}
-
-function toComparable({ attachments = [], body }: SyncedRevision) {
-  return {
-    ...JSON.parse(body),
-    _attachments: Object.fromEntries(attachments.map(({ digest, name }) => [name, digest])),
   };
 }
 

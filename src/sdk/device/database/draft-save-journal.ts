@@ -1,6 +1,7 @@
 /** Journals a draft's saves in `localStorage` if the tab closes or IndexedDB is full. The device replays them later. */
 
 import type { DraftSave } from '../core/draft-saves.ts';
+import { upgradeDraftSave } from '../core/old-edits.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
 
 /** The failures of saves that the journal did not take either. */
@@ -26,7 +27,9 @@ export function* readJournaledDraftSaves(replica: DeviceReplica): Iterable<reado
   const { notes } = options.storage;
   for (const key of [...notes.keys()]) {
     const text = key.startsWith(`saves ${space}`) && notes.get(key);
-    if (text) yield [JSON.parse(text), () => notes.get(key) === text && notes.set(key, undefined)];
+    if (!text) continue;
+    const saves = (JSON.parse(text) as DraftSave[]).map((save) => upgradeDraftSave(save, replica.writeContext()));
+    yield [saves, () => notes.get(key) === text && notes.set(key, undefined)];
   }
 }
 

@@ -8,6 +8,7 @@ import { checkCallOptions } from '../../client/input/options.ts';
 import type { Call } from '../../client/types/client-types.ts';
 import { deviceEntryLiveLeaves } from '../core/document-entry.ts';
 import { canonicalDocumentBodyOf } from '../core/edits.ts';
+import { canUpgrade, upgraded } from '../core/upgraded-parents.ts';
 import { loadTextMergeRule } from '../storage/device-replica.ts';
 import { loadAttachmentContent } from '../sync/attachment-contents.ts';
 import { checkBodyInView } from './database-views.ts';
@@ -34,6 +35,9 @@ export async function moveDocumentToDatabase({ from, id, opened, target }: Move,
   const [source, replica] = [await from.loaded(), await to.loaded()];
   // The target may have this id at the nodes.
   await calls.synced(call);
+  const context = source.writeContext();
+  const shown = (version: SyncedRevision) =>
+    canUpgrade(id, [version], context) ? upgraded(id, version, context) : version;
   // The original goes only when a node has taken the copy, so no failure loses both.
   for (let copied: RevisionId | undefined; ; ) {
     await Promise.all(from.flush());
@@ -42,9 +46,10 @@ export async function moveDocumentToDatabase({ from, id, opened, target }: Move,
     if (others.length > 0) throw updateConflictError(`Resolve the conflict of "${id}" first.`);
     const [present] = deviceEntryLiveLeaves(replica.pages.entry(id));
     // An equal document is the copy of a move that broke off.
-    if (present && (await contentFingerprint(present)) === (await contentFingerprint(original))) copied = present.rev;
+    if (present && (await contentFingerprint(shown(present))) === (await contentFingerprint(shown(original))))
+      copied = present.rev;
     else {
-      const body = await presentBody(original);
+      const body = await presentBody(shown(original));
       await checkBodyInView(view, body);
       const attachments: IncomingDocumentWrite['attachments'][number][] = [];
       for (const stub of original.attachments ?? []) {

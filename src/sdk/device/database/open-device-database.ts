@@ -8,6 +8,7 @@ import { clientDatabaseUrlPath } from '../../client/requests/url-paths.ts';
 import { onAbort } from '../../client/requests/waiting.ts';
 import type { Doc } from '../../client/types/client-types.ts';
 import { hasUnsentRevisions, type RefusedDocumentVersion } from '../core/document-entry.ts';
+import { upgradeUnsentEdits } from '../core/old-edits.ts';
 import type { DeviceSyncMetadata } from '../core/pages.ts';
 import { unsentEditsFingerprint } from '../core/push-outbox.ts';
 import { onWindowEvents } from '../ports/browser.ts';
@@ -80,7 +81,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   readonly #options: Pick<DatabaseOptions<Body>, (typeof replicaOptionNames)[number]> = {};
   /** The JSON of the selectors that this tab and others have asked for. An empty text stands for all documents. */
   #selectors: readonly string[] = [];
-  readonly #refused = new WeakMap<RefusedDocumentVersion, Refused<Body>>();
+  #refused = new WeakMap<RefusedDocumentVersion, Refused<Body>>();
   #isDisposed = false;
   #reportedStatus!: SyncLoopStatus;
   /** As of the replica's last whole step. In the middle of one, its facts may be ahead of its entries. */
@@ -107,6 +108,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
         );
     for (const name of given) Object.assign(this.#options, { [name]: options[name] });
     // An `upgrade` also counts for the views of earlier calls.
+    if (added.includes('upgrade')) this.#refused = new WeakMap();
     const selectors = [...this.views, options].map(({ selector }) => this.#syncedSelectorText(selector));
     this.#widen(selectors, added.length > 0);
   }
@@ -237,22 +239,28 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     return document;
   }
 
-  parseDocument(id: string, version: SyncedRevision): Doc<Body> {
+  parseDocument(id: string, version: SyncedRevision, onRead?: (name: string) => void): Doc<Body> {
     const document = storedDocumentOf<Body>(id, version);
     try {
-      return this.#options.upgrade?.(document) ?? document;
+      return this.#options.upgrade?.(onRead ? withWatchedReads(document, onRead) : document) ?? document;
     } catch (error) {
       if (error instanceof Error) nameDocumentInUpgradeError(error, id);
       throw error;
     }
   }
 
-  /** As {@link documentOf}, for an edit that may be a deletion. */
+  /** As {@link documentOf}, for an edit that may be a deletion. The sync's status lists it, so a failed upgrade must not throw. */
   documentOrTombstoneOf(
     id: string,
     version: SyncedRevision & { readonly deleted: boolean },
   ): Refused<Body>['document'] {
-    return { ...this.documentOf(id, version), ...(version.deleted && { _deleted: true }) };
+    let document = storedDocumentOf<Body>(id, version);
+    try {
+      if (!version.deleted || version.body !== '{}') document = this.parseDocument(id, version);
+    } catch (error) {
+      this.#components.onFault(error);
+    }
+    return { ...document, ...(version.deleted && { _deleted: true }) };
   }
 
   /** The reason why the sync has not come to its end. */
@@ -369,19 +377,19 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   }
 
   async #recoverEdits(replica: DeviceReplica): Promise<void> {
-    await replayJournaledDraftSaves(replica);
+    await takeUpEdits(replica);
     if (replica.options.user === undefined) return;
     this.#components.storage.notes.set(openedDatabaseMarkerPrefix + this.name, '');
     const from = this.#replicaOf(undefined);
-    await replayJournaledDraftSaves(from);
+    await takeUpEdits(from);
     await transferAnonymousEdits({ from, to: replica });
     await claimAnonymousDatabase(replica);
   }
 
   #replicaOf(user: string | undefined): DeviceReplica {
     const options = this.#options;
-    const upgraded = (id: string, version: SyncedRevision) =>
-      validateAndSerializeDocument(this.documentOf(id, version));
+    const upgraded: DeviceReplicaOptions['upgradedBodyOf'] = (id, version, onRead) =>
+      validateAndSerializeDocument(this.parseDocument(id, version, onRead));
     return new DeviceReplica({
       ...this.#components,
       user,
@@ -416,6 +424,32 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     this.#reportedStatus = loopStatus;
     this.notify([]);
   }
+}
+
+/** The upgrade comes first, or a save from the journal would replace a revision of the old shape, and claim the upgrade as its own. */
+async function takeUpEdits(replica: DeviceReplica): Promise<void> {
+  if (replica.options.upgradedBodyOf) {
+    await replica.catchUp();
+    if (replica.pending().some(hasUnsentRevisions))
+      await replica.change(({ pending }, context) => {
+        const entries = [...pending.values()].flatMap((entry) => {
+          const next = upgradeUnsentEdits(entry, context);
+          return next === entry ? [] : next;
+        });
+        return entries[0] && { entries };
+      });
+  }
+  await replayJournaledDraftSaves(replica);
+}
+
+function withWatchedReads<Of extends object>(document: Of, onRead: (name: string) => void): Of {
+  const watch =
+    <Result>(read: (target: Of, name: PropertyKey) => Result) =>
+    (target: Of, name: PropertyKey) => {
+      if (typeof name === 'string') onRead(name);
+      return read(target, name);
+    };
+  return new Proxy(document, { get: watch(Reflect.get), has: watch(Reflect.has) });
 }
 
 /** The app may catch its own error, so the object stays. It may be frozen, or be thrown again for another document. */
