@@ -1,4 +1,4 @@
-/** The programs of the README, docs/apps/client.md, modelling.md and config.md, type-checked too, and the commands of docs/apps/http.md, as a reader types them. */
+/** The program of the README, the programs and config files of docs/apps/, type-checked too, and the commands of docs/apps/http.md, as a reader types them. */
 
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -20,8 +20,8 @@ const manualPrograms = [
   'docs/apps/modelling.md',
 ].flatMap(programsIn);
 const readmeProgram = programsIn('README.md')[0]!;
-const configProgram = programsIn('docs/apps/config.md')[0]!;
-const programs = [...manualPrograms, readmeProgram, configProgram];
+const configFiles = ['config', 'next-version'].map((page) => programsIn(`docs/apps/${page}.md`)[0]!);
+const programs = [...manualPrograms, readmeProgram, ...configFiles];
 
 const harness = openHarness();
 let directory: string;
@@ -99,10 +99,11 @@ test('the program of the README prints what it says twice, and leaves no conflic
   expect(rows.map(({ doc }) => doc)).toEqual([errand, errand]);
 }, 120_000);
 
-test('a cluster takes the config file of the manual', async () => {
-  const file = fileOf(programs.indexOf(configProgram) + 1);
-  const push = harness.run(['push', '--config', file, '--url', nodes[0]!.url]);
-  expect([await push.exited, push.output()]).toEqual([0, expect.stringContaining('create the template list')]);
+test('a cluster takes the config files of the manual', async () => {
+  for (const program of configFiles) {
+    const push = harness.run(['push', '--config', fileOf(programs.indexOf(program) + 1), '--url', nodes[0]!.url]);
+    expect([await push.exited, push.output()]).toEqual([0, expect.stringContaining(' the template list')]);
+  }
 });
 
 test('the commands of docs/apps/http.md print what the page says', async () => {
