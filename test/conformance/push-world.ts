@@ -14,6 +14,7 @@ import { databaseName } from './sharing-world.ts';
 interface PushOptions {
   readonly isDryRun?: boolean;
   readonly maySwitch?: boolean;
+  readonly isForced?: boolean;
   /** Sends each request that may change something, in place of `send`. */
   readonly aroundWrite?: (line: string, send: () => Promise<Response>) => Promise<Response>;
 }
@@ -48,12 +49,12 @@ export async function openPushWorld(options: TestClusterOptions = {}) {
     const file = join(directory, 'tercet.config.ts');
     await writeFile(
       file,
-      `import { define, defineApp } from 'tercet/config';\nexport default defineApp({ name: 'shop', ${app} });`,
+      `import { define, defineApp } from 'tercet/config';\nexport default defineApp({ ...{ name: 'shop' }, ${app} });`,
     );
     return file;
   }
 
-  async function push(app: string, { aroundWrite, isDryRun = false, maySwitch = false }: PushOptions = {}) {
+  async function push(app: string, { aroundWrite, ...manner }: PushOptions = {}) {
     const [printed, writes]: [string[], string[]] = [[], []];
     const send: typeof fetch = (url, init) => {
       const line = `${init?.method} ${new URL(String(url)).pathname}`;
@@ -64,7 +65,7 @@ export async function openPushWorld(options: TestClusterOptions = {}) {
     const url = cluster.urls[turn++ % cluster.urls.length]!;
     const node = createRunningNodeClient(url, { credentials: { name: 'root', password: 'word' }, fetch: send });
     const progress = { print: (text: string) => void printed.push(text), show: () => undefined };
-    const outcome = await pushApp(await loadAppSpec(await write(app)), { node, isDryRun, maySwitch, progress });
+    const outcome = await pushApp(await loadAppSpec(await write(app)), { ...manner, node, progress });
     return { ...outcome, printed: printed.join('\n'), writes };
   }
 

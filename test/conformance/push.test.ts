@@ -25,6 +25,7 @@ test('the plan names each change, and a dry run makes none', async () => {
     "- change the template list
         validate_doc_update: added
         replication.fields.count: latest → counter
+        app: shop.1 → shop.2
     - create the database news
     - open news to everybody
         members: none → {"names":[],"roles":[]}
@@ -100,8 +101,8 @@ test.each(['single-leader', 'multi-leader', 'leaderless'])(
           .toEqual([sum, sorted]);
     };
     const contents = (factor: number) => `indexes: [['shop']],
-      upgrade: ({ price, ...item }) => ({ amount: price, ...item }),
-      views: { total: { map(item, emit) { emit(null, item.amount * ${factor}); }, reduce: '_sum' } }`;
+      upgrade: ({ price, amount = price, shop }) => ({ amount, shop }),
+      views: { total: { map(item, emit) { emit(item._id.length, item.amount * ${factor}); }, reduce: '_sum' } }`;
     await answersAre('not_found', 'no_usable_index');
     await push(appWith(contents(1)));
     await answersAre(7, ['b', 'a']);
@@ -178,11 +179,19 @@ test("a push says which of the nodes' flags overrules the file", async () => {
   expect((await push("signUp: true, origins: ['https://old.example']")).writes).toEqual([]);
 });
 
-test('the file of a retired version changes nothing', async () => {
-  const { must, push } = await openPushWorld({ nodes: 1 });
-  await push(`version: 3, versionMin: 2, ${listWith("fields: { count: 'counter' }")}`);
-  await expect(push(listWith(''))).rejects.toThrow('has retired all of shop below 2');
-  expect((await must('root', 'GET /_templates/_design/list')).replication.fields).toEqual({ count: 'counter' });
+test.each([
+  [`version: 2, ${listWith('')}`, 'version 3 has pushed the template list'],
+  ['version: 2, databases: { news: define() }', 'version 3 has pushed _design/tercet of news'],
+  [`name: 'other', ${listWith('')}`, 'The app shop has pushed the template list'],
+  ['', 'has retired all of shop below 2'],
+])('an old or foreign file, with { %s }, changes nothing unless it is forced', async (app, message) => {
+  const { push } = await openPushWorld({ nodes: 1 });
+  const latest = `version: 3, versionMin: 2, databases: { news: define({ validate() {} }) }, ${listWith('')}`;
+  await push(latest);
+  await expect(push(app)).rejects.toThrow(message);
+  expect((await push(latest)).writes).toEqual([]);
+  expect((await push(app, { isForced: true })).writes).not.toEqual([]);
+  expect((await push(app)).writes).toEqual([]);
 });
 
 test('a database that refuses holds up no other one, and no version retires', async () => {

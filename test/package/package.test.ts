@@ -92,6 +92,7 @@ async function install(what: string, folder: string): Promise<string> {
 const programOfAllEntries = `
 import type { Database, Databases } from 'tercet';
 export * as client from 'tercet/client';
+export * as config from 'tercet/config';
 export * as device from 'tercet/device';
 export * as react from 'tercet/react';
 export * as testing from 'tercet/testing';
@@ -160,7 +161,7 @@ describe('the published package', () => {
 
   it('can be required from CommonJS', async () => {
     // React is an optional peer, which is not installed here.
-    const entries = ['', '/client', '/device', '/text', '/tanstack', '/worker', '/testing'].map(
+    const entries = ['', '/client', '/device', '/text', '/tanstack', '/worker', '/testing', '/config'].map(
       (path) => `require('tercet${path}');`,
     );
     const program = `${entries.join('')} console.log(typeof require('tercet').openNode)`;

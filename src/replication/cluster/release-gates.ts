@@ -24,7 +24,7 @@ const gatedSettings = {
   // An older node would show a document that the others have deleted, until their merge arrives.
   latestDeletion: { release: '0.6.0', subject: 'The rule for `_deleted`' },
   // An older node could not read the template, and would refuse all writes to its databases.
-  templateIndexes: { release: '0.6.0', subject: 'A template with `views` or `indexes`' },
+  templateFields: { release: '0.6.0', subject: 'A template with `views`, `indexes` or `app`' },
   // An older node would go on serving the retired versions.
   appVersionMin: { release: '0.6.0', subject: '`app_version_min`' },
   // An older node would take writes beyond the quota.

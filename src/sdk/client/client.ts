@@ -9,6 +9,7 @@ import { DatabaseClient, type DatabaseClientDependencies } from './database-clie
 import { DocumentWriteQueue } from './documents/document-write-queue.ts';
 import { PatchSender } from './documents/patch-sender.ts';
 import { PreviousWrites } from './documents/previous-writes.ts';
+import { declaredUpgradeOf } from './documents/upgrade-function.ts';
 import { checkCallOptions, extractUrlCredentials, parseAppOption, refuseMisplacedOptions } from './input/options.ts';
 import { DatabaseChangeWatcher } from './live/database-change-watcher.ts';
 import { changePassword, createAccount, deleteAccount, type UserAccountHttpTransport } from './people/accounts.ts';
@@ -64,7 +65,9 @@ export function connect(to: Address | readonly Address[], given: ClientOptions =
   const hasUrls = addresses.every((each) => typeof each === 'string');
   // A node refuses the connection of a retired version, so versions share none.
   const tabs =
-    isInBrowser && hasUrls ? fingerprint([addresses, credentials?.name, headers, ...(app ? [app] : [])]) : undefined;
+    isInBrowser && hasUrls
+      ? fingerprint([addresses, credentials?.name, headers, ...(app ? [app.name, app.version] : [])])
+      : undefined;
   const requests = addresses.map((each) =>
     typeof each === 'string'
       ? new JsonHttpClient(each, options)
@@ -294,7 +297,8 @@ export class TercetClient {
     options: ClientDatabaseOptions<Body> = {},
   ): DatabaseClient<Body> {
     refuseMisplacedOptions(options, 'schema');
-    return new DatabaseClient<Body>(this.#components, name, options.schema, options);
+    const upgrade = options.upgrade ?? declaredUpgradeOf(this.#calls.options.app, String(name));
+    return new DatabaseClient<Body>(this.#components, name, options.schema, { ...options, upgrade });
   }
 
   #accountTransport(call: Call): UserAccountHttpTransport {

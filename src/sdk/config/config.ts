@@ -39,7 +39,7 @@ interface Contents<Body> {
   /** Refuses a write by returning the reason. A deletion has no `document`, and a new document has no `old`. */
   // biome-ignore lint/suspicious/noConfusingVoidType: a function that accepts a write needs no `return`
   validate?(document: Doc<Body> | undefined, old: Doc<Body> | undefined, user: Writer): string | undefined | void;
-  /** Brings a document of an older shape into today's, for `validate` and `views`. Give it to devices and clients too. */
+  /** Brings a document of an older shape into today's, for `validate`, `views`, and the devices and clients that have the `app`. */
   upgrade?(document: Doc<Body>): Doc<Body>;
   /** The quota of each database. 0 means none. Default: 50 MB, and none for a fixed database. */
   readonly bytesMax?: number;

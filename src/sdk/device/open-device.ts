@@ -1,6 +1,7 @@
 /** The object that an app gets from `openDevice`: it opens the browser's offline databases, and signs in and out. */
 
 import { invalidCallError } from '../client/client-errors.ts';
+import { declaredUpgradeOf } from '../client/documents/upgrade-function.ts';
 import { randomHex } from '../client/ids/random-ids.ts';
 import { checkSelectorIsJson } from '../client/input/json-checks.ts';
 import { refuseMisplacedOptions } from '../client/input/options.ts';
@@ -11,7 +12,7 @@ import {
   type UserAccountHttpTransport,
 } from '../client/people/accounts.ts';
 import { newSharedDatabaseName, parseSharedDatabaseName } from '../client/people/shared-database-names.ts';
-import type { Call } from '../client/types/client-types.ts';
+import type { Call, Doc } from '../client/types/client-types.ts';
 import type { SharedDatabase } from '../client/types/sharing-types.ts';
 import { viewForOptions } from './database/database-views.ts';
 import { createDeviceDatabase } from './database/device-database.ts';
@@ -84,7 +85,8 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
     checkSelectorIsJson(options.selector);
     const opened = (this.#openedAs(databaseNameAfterSignIn(this.user, name)) ??
       new OpenedDeviceDatabase(this.#components, name)) as OpenedDeviceDatabase<Body>;
-    opened.applyOptions(options);
+    const upgrade = options.upgrade ?? declaredUpgradeOf<Doc<Body>>(this.#components.app, opened.givenName);
+    opened.applyOptions({ ...options, upgrade });
     this.#keepOpen(opened as OpenedDeviceDatabase<unknown>);
     const view = viewForOptions(opened.views, options);
     view.calls ??= createDeviceDatabase(opened, view) as never;

@@ -9,6 +9,7 @@ import type { TercetClient } from '../client/client.ts';
 import { invalidCallError } from '../client/client-errors.ts';
 import { isDesignDocumentId } from '../client/documents/document-lists.ts';
 import { applyUpgrade } from '../client/documents/document-upgrader.ts';
+import { declaredUpgradeOf } from '../client/documents/upgrade-function.ts';
 import { checkCallOptions } from '../client/input/options.ts';
 import { executorOfClient } from '../client/requests/client-call-executor.ts';
 import { onAbort } from '../client/requests/waiting.ts';
@@ -57,7 +58,13 @@ export async function* followTemplate<Body extends object = Record<string, unkno
       const { database, finish, row } = await reader.next();
       if (row !== undefined && !isDesignDocumentId(row.id)) {
         const { doc, ...change } = row;
-        yield { ...change, database, document: row.deleted ? undefined : applyUpgrade(doc, options.upgrade) };
+        yield {
+          ...change,
+          database,
+          document: row.deleted
+            ? undefined
+            : applyUpgrade(doc, options.upgrade ?? declaredUpgradeOf(calls.options.app, database)),
+        };
       }
       await positions.store(database, finish());
     }

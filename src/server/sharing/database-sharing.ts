@@ -65,11 +65,11 @@ export class DatabaseSharing implements DatabaseSharingServices {
     const isDeleted = (person: string) => accountDeletionRevisionOf(person, context) !== undefined;
     this.changes = new LeaderSideSharingCommands({ ...context, index, isDeleted, templates });
     this.deletedAccountCleanup = new DeletedAccountCleanup({ ...context, index, changes: this.changes });
-    this.templateHooks = createSharingTemplateDocumentHooks(async ({ indexDesigns, replication }) => {
+    this.templateHooks = createSharingTemplateDocumentHooks(async (replication, hasLaterFields) => {
       const requested = replicationOf(replication);
       if (requested.fields) await context.cluster.requireFieldRuleSupport();
       await context.cluster.requireResolverSupport(requested);
-      if (indexDesigns.length > 0) await context.cluster.requireSettingSupport('templateIndexes');
+      if (hasLaterFields) await context.cluster.requireSettingSupport('templateFields');
     });
     databases.onUpdate(({ name }) => {
       if (name === templatesDatabaseName) for (const watcher of this.#watchers) watcher();

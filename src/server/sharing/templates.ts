@@ -20,7 +20,9 @@ import { isDatabaseTemplateName, perUserDatabaseTemplateName } from './shared-da
 export const databaseTemplateDefaults = { bytesMax: 50_000_000, databasesMax: 20 };
 
 const prefix = '_design/';
-const commonFields = ['bytes_max', 'replication', 'validate_doc_update', 'language', 'lib', 'views', 'indexes'];
+/** Releases before 0.6.0 cannot read a template with one of these. `app` is the note of `tercet push` on who has written it. */
+const laterFields = ['views', 'indexes', 'app'];
+const commonFields = ['bytes_max', 'replication', 'validate_doc_update', 'language', 'lib', ...laterFields];
 const creationFields = ['databases_max', 'creators'];
 
 export interface DatabaseTemplate {
@@ -38,12 +40,16 @@ export interface DatabaseTemplate {
 
 /** @param checkSupport rejects for a template that this cluster cannot serve */
 export function createSharingTemplateDocumentHooks(
-  checkSupport: (template: Omit<DatabaseTemplate, 'design'>) => Promise<void>,
+  checkSupport: (replication: JsonObject, hasLaterFields: boolean) => Promise<void>,
 ): DocumentAccessHooks {
   return {
     async beforeEdit(edit, principal) {
       requireServerAdmin(principal);
-      if (edit._deleted !== true) await checkSupport(parseTemplate(edit));
+      if (edit._deleted !== true)
+        await checkSupport(
+          parseTemplate(edit).replication,
+          laterFields.some((name) => name in edit),
+        );
       return edit;
     },
     // The backup may be of a cluster with more nodes. The databases of the template still need its function.

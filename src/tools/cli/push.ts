@@ -11,6 +11,7 @@ const flags = {
   config: { value: 'FILE', help: `The app's file (default ${defaultConfigFile}).` },
   'dry-run': { help: 'Print the plan, and change nothing.' },
   switch: { help: 'Also switch existing databases to the strategy that the file names.' },
+  force: { help: 'Also go back to an earlier version, or take over the templates of another app.' },
   ...nodeConnectionFlags,
 } as const satisfies CliFlagTable;
 
@@ -36,7 +37,13 @@ async function push({ node, progress, values }: CliCommandContext): Promise<numb
     process.stdout.write(`${text}\n`);
   };
   const isDryRun = values.has('dry-run');
-  const options = { node, isDryRun, maySwitch: values.has('switch'), progress: { print, show: progress.show } };
+  const options = {
+    node,
+    isDryRun,
+    maySwitch: values.has('switch'),
+    isForced: values.has('force'),
+    progress: { print, show: progress.show },
+  };
   const { changes, needsSwitch } = await pushApp(app, options);
   const count = formatCountWithNoun(changes, 'change');
   if (changes === 0) print(`Nothing to change at ${node.url}.`);

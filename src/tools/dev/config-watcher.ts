@@ -37,7 +37,8 @@ async function pushAndReport({ directory, file, progress }: ConfigWatcherOptions
     const app = await loadAppSpec(file, onFile);
     const node = await findAppNode(directory);
     if (node === undefined) throw new NodeAdminRequestError('No node runs.');
-    const { changes, needsSwitch } = await pushApp(app, { node, progress });
+    // Developers check out earlier commits.
+    const { changes, needsSwitch } = await pushApp(app, { node, progress, isForced: true });
     progress.print(
       needsSwitch
         ? `Applied ${file}, except for the switch.`

@@ -169,5 +169,5 @@ export async function pushExampleTemplates(node: RunningNodeClient): Promise<voi
     const replication = { strategy: 'multi-leader', resolver, ...(fields !== undefined && { fields }) };
     return { name, replication, document: { ...document, replication } };
   });
-  await pushApp({ ...app, templates }, { node });
+  await pushApp({ ...app, templates }, { node, isForced: true });
 }

@@ -73,8 +73,19 @@ export function parseAppSpec(exported: unknown, modules: readonly string[]): App
     );
   const ofUsers = perUser === undefined ? [] : [within('perUser', () => parsePerUser(perUser, modules))];
   const templates = [...each('templates', parseTemplate), ...ofUsers];
-  const origins = textsIn(app, 'origins')?.map(parseCorsOrigin);
+  const origins = textsIn(app, 'origins')?.map(originOf);
   return { name, version, versionMin, signUp, origins, templates, databases: each('databases', parseDatabase) };
+}
+
+function originOf(text: string): string {
+  try {
+    return parseCorsOrigin(text);
+  } catch (error) {
+    if (!(error instanceof OptionsError)) throw error;
+    throw new OptionsError(
+      `origins: "${text}" is no origin. Write each in full and without a path, as in https://app.example.`,
+    );
+  }
 }
 
 function parseTemplate(name: string, value: unknown, modules: readonly string[]): TemplateSpec {

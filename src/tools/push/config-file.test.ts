@@ -159,3 +159,9 @@ it('names the imported files, and reads them anew', async () => {
     expect([templates[0]!.document.bytes_max, files]).toEqual([bytesMax, new Set([file, quota])]);
   }
 });
+
+it("follows the paths of the app's tsconfig.json", async () => {
+  await writeFile(join(directory, 'tsconfig.json'), '{ "compilerOptions": { "paths": { "@/*": ["./*"] } } }');
+  const { templates } = await load(listWith('bytesMax: max'), "import { max } from '@/shared';");
+  expect(templates[0]!.document.bytes_max).toBe(80);
+});

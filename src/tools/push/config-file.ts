@@ -29,6 +29,7 @@ export async function loadAppSpec(path: string, onFile?: (path: string) => void)
   const modules: string[] = [];
   const jiti = createJiti(filename, {
     ...uncached,
+    tsconfigPaths: true,
     // A deployment may run the command without the app's packages.
     virtualModules: { 'tercet/config': configEntry },
     transform(options) {

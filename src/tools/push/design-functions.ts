@@ -3,9 +3,13 @@
  * through `upgrade`, so they see one shape, whichever version of the app has written it.
  */
 
-/** An `upgrade` may change its argument, and the documents of views are frozen. */
+/** An `upgrade` may change its argument, and the documents of views are frozen. It may also leave out the fields with an underscore. */
 function upgradeLine(upgrade: string | undefined): string {
-  return `const upgraded = ${upgrade === undefined ? '(doc) => doc' : `(doc) => (${upgrade})(JSON.parse(JSON.stringify(doc)))`};`;
+  if (upgrade === undefined) return 'const upgraded = (doc) => doc;';
+  return `const upgraded = (doc) => ({
+    ...Object.fromEntries(Object.entries(doc).filter(([name]) => name[0] === '_')),
+    ...((${upgrade})(JSON.parse(JSON.stringify(doc))) ?? doc),
+  });`;
 }
 
 /** A thrown `Error` is meant as a refusal too. Any result but a text or `undefined` is a mistake, which must not let a write pass. */

@@ -36,9 +36,14 @@ export function functionSourceOf(value: unknown, modules: readonly string[]): st
   if (outside === undefined) return source;
   // The compiler writes an imported name as a member of its module.
   const [, imported] = outside.startsWith('_') ? (source.split(`${outside}.`)[1]?.match(/^([\w$]+)/) ?? []) : [];
-  throw new OptionsError(
-    `It uses ${imported ?? outside} from outside itself, which nodes do not have. Declare that inside the function.`,
-  );
+  const isOfNode = outside in globalThis && !declared.includes(outside);
+  const remedy =
+    outside === 'emit'
+      ? 'Take it as the second argument.'
+      : isOfNode
+        ? 'They have only the globals of the language.'
+        : 'Declare that inside the function.';
+  throw new OptionsError(`It uses ${imported ?? outside} from outside itself, which nodes do not have. ${remedy}`);
 }
 
 /** Whether `this` is that of the whole function, which begins behind the parenthesis. An arrow function has that of its surroundings. */

@@ -11,7 +11,7 @@ import { createDatabaseIfMissing, requestJsonWithRetry } from '../admin/database
 import { NodeAdminRequestError, type RunningNodeClient } from '../admin/running-node-client.ts';
 import type { AppSpec } from './app-spec.ts';
 import { describeDifferences } from './differences.ts';
-import type { PlanEntry } from './plan.ts';
+import type { PlanEntry, PushContext } from './plan.ts';
 import { planSecurity } from './plan-documents.ts';
 
 type Sections = Readonly<Record<string, Readonly<Record<string, string>> | undefined>>;
@@ -24,15 +24,15 @@ const spreadMsMax = 5_000;
 const pollMs = 50;
 
 /** @returns the entries that go before the databases, and those that need them @throws OptionsError */
-export async function planClusterSettings(node: RunningNodeClient, app: AppSpec) {
+export async function planClusterSettings({ isForced, node }: PushContext, app: AppSpec) {
   const sections = await requestJsonWithRetry<Sections>(node, 'GET', configPath);
   const overview = await fetchOverview(node);
   const plan = (title: string, settings: readonly Setting[]) => planSettings(node, sections, title, settings);
   const { databases, name, origins, signUp, version, versionMin } = app;
   const oldest = Number(new Map(Object.entries(sections[appVersionMinSection] ?? {})).get(name) ?? 1);
-  if (version < oldest)
+  if (version < oldest && !isForced)
     throw new OptionsError(
-      `The file is of version ${version}, and the cluster has retired all of ${name} below ${oldest}.`,
+      `The file is of version ${version}, and the cluster has retired all of ${name} below ${oldest}. Only --force goes back.`,
     );
   const ofUsers = app.templates.find((template) => template.name === perUserDatabaseTemplateName);
   const first = [

@@ -1,6 +1,7 @@
 /** Plans the writes of templates, and the design documents and rights of fixed databases. */
 
 import { isDeepStrictEqual } from 'node:util';
+import { OptionsError } from '../../core/config/config.ts';
 import type { JsonObject } from '../../core/document/json/json-values.ts';
 import { appDesignId, appIndexesDesignId } from '../../core/query/app-designs.ts';
 import { templatesDatabaseName } from '../../storage/database/databases.ts';
@@ -18,7 +19,7 @@ import {
   undefinedOnHttpStatuses,
 } from '../admin/running-node-client.ts';
 import { formatNameList } from '../reporting/counts.ts';
-import type { DatabaseSpec, TemplateSpec } from './app-spec.ts';
+import type { AppSpec, DatabaseSpec } from './app-spec.ts';
 import { describeDifferences } from './differences.ts';
 import type { PlanEntry, PushContext } from './plan.ts';
 import { planFixedReplication } from './plan-replication.ts';
@@ -26,12 +27,15 @@ import { planFixedReplication } from './plan-replication.ts';
 const templatesPath = `/${templatesDatabaseName}`;
 const writesMax = 5;
 
-export async function planTemplates(node: RunningNodeClient, templates: readonly TemplateSpec[]): Promise<PlanEntry[]> {
+export async function planTemplates(context: PushContext, app: AppSpec): Promise<PlanEntry[]> {
+  const [{ node }, { templates }] = [context, app];
   const entries: PlanEntry[] = [];
   for (const { document, name } of templates) {
     const path = `${templatesPath}/_design/${name}`;
     const before = () => createDatabaseIfMissing(node, templatesPath);
-    entries.push(...(await planDocument(node, { path, subject: `the template ${name}`, wanted: document, before })));
+    entries.push(
+      ...(await planDocument(context, app, { path, subject: `the template ${name}`, body: document, before })),
+    );
   }
   type Listed = { readonly rows: readonly { readonly id: string }[] };
   const listed = await ignoreNotFound(requestJsonWithRetry<Listed>(node, 'GET', `${templatesPath}/_design_docs`));
@@ -46,14 +50,14 @@ export async function planTemplates(node: RunningNodeClient, templates: readonly
 }
 
 /** The rights come last, so that nobody writes before the rules and the validation hold. */
-export async function planFixedDatabase(context: PushContext, spec: DatabaseSpec): Promise<PlanEntry[]> {
+export async function planFixedDatabase(context: PushContext, app: AppSpec, spec: DatabaseSpec): Promise<PlanEntry[]> {
   const { node } = context;
   const { access, designs, name, replication } = spec;
   const path = adminDatabaseUrlPath(name);
   const entries = await planFixedReplication(context, name, replication);
   for (const id of [appDesignId, appIndexesDesignId])
     entries.push(
-      ...(await planDocument(node, { path: `${path}/${id}`, subject: `${id} of ${name}`, wanted: designs[id] })),
+      ...(await planDocument(context, app, { path: `${path}/${id}`, subject: `${id} of ${name}`, body: designs[id] })),
     );
   return [...entries, ...(access ? await planSecurity(node, name, access) : [])];
 }
@@ -90,17 +94,33 @@ interface WantedDocument {
   readonly path: string;
   readonly subject: string;
   /** Undefined: the document should not exist. */
-  readonly wanted: JsonObject | undefined;
+  readonly body: JsonObject | undefined;
   readonly before?: () => Promise<unknown>;
 }
 
+/** A document names the app and the version that have pushed it. So the file of an old checkout, or of another app, is noticed. */
+function refuseForeignDocument({ name, version }: AppSpec, pushedBy: unknown, subject: string): void {
+  const [owner = name, ownersVersion] = typeof pushedBy === 'string' ? pushedBy.split('.') : [];
+  if (owner !== name)
+    throw new OptionsError(
+      `The app ${owner} has pushed ${subject}. Choose another name, or take it over with --force.`,
+    );
+  if (Number(ownersVersion) > version)
+    throw new OptionsError(
+      `The file is of version ${version}, and version ${ownersVersion} has pushed ${subject}. Only --force goes back.`,
+    );
+}
+
 async function planDocument(
-  node: RunningNodeClient,
-  { before, path, subject, wanted }: WantedDocument,
+  { isForced, node }: PushContext,
+  app: AppSpec,
+  { before, body, path, subject }: WantedDocument,
 ): Promise<PlanEntry[]> {
+  const wanted = body && { ...body, app: `${app.name}.${app.version}` };
   const read = async () => {
-    const { _id, _rev, ...body } = (await ignoreNotFound(requestJsonWithRetry<JsonObject>(node, 'GET', path))) ?? {};
-    return { _rev, differences: describeDifferences(body, wanted ?? {}) };
+    const { _id, _rev, ...present } = (await ignoreNotFound(requestJsonWithRetry<JsonObject>(node, 'GET', path))) ?? {};
+    if (!isForced) refuseForeignDocument(app, present.app, subject);
+    return { _rev, differences: describeDifferences(present, wanted ?? {}) };
   };
   // A conflict may come from this write's own first attempt, whose answer was lost. And a deletion may uncover another side.
   const apply = async () => {

@@ -6,6 +6,8 @@ export interface PushContext {
   readonly node: RunningNodeClient;
   /** Whether existing databases may get another strategy. */
   readonly maySwitch?: boolean;
+  /** Whether the file may replace that of a later version, or of another app. */
+  readonly isForced?: boolean;
 }
 
 interface Described {

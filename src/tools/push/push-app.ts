@@ -39,10 +39,10 @@ export async function pushApp(app: AppSpec, options: PushOptions): Promise<PushO
       progress?.show(`Reading databases: ${formatCount(done)} of ${formatCount(all)}`),
     );
   await waitUntilNodeIsCurrent(node);
-  const templates = await planTemplates(node, app.templates);
-  const { first, last } = await planClusterSettings(node, app);
+  const templates = await planTemplates(options, app);
+  const { first, last } = await planClusterSettings(options, app);
   const fixed: PlanEntry[] = [];
-  for (const database of app.databases) fixed.push(...(await planFixedDatabase(options, database)));
+  for (const database of app.databases) fixed.push(...(await planFixedDatabase(options, app, database)));
   const early = [...first, ...templates, ...fixed, ...(await planExisting())];
   const plan = [...early, ...last];
   const changes = plan.filter(({ kind }) => kind === 'change' || kind === 'databases');

@@ -15,6 +15,7 @@ import { invalidCallError } from '../client-errors.ts';
 import type { CouchQuery } from '../live/live-query.ts';
 import type { Call, Settings } from '../types/client-types.ts';
 import type { DatabaseNameAndCallExecutor } from './document-lists.ts';
+import { runUpgrade, unstableUpgradeError } from './upgrade-function.ts';
 
 type Upgrade = (document: never) => unknown;
 
@@ -22,7 +23,7 @@ const currentRevisionsMax = 1_000;
 
 /** Deletions, design documents and local documents stay as they are. */
 export function applyUpgrade<Document>(document: Document, upgrade: Upgrade | undefined): Document {
-  return upgrade && isUpgradable(document) ? ((upgrade(document as never) ?? document) as Document) : document;
+  return upgrade && isUpgradable(document) ? (runUpgrade(upgrade as never, document) as Document) : document;
 }
 
 export class DocumentUpgrader {
@@ -96,6 +97,7 @@ export class DocumentUpgrader {
 
   async #storedFormOf(base: JsonObject, next: JsonObject, left: () => Call): Promise<JsonObject> {
     const [seen, wanted] = [this.#upgradedCopyOf(base), this.#upgradedCopyOf(next)];
+    if (!isSame(seen, this.#upgradedCopyOf(seen))) throw unstableUpgradeError(base._id);
     await this.#refuseMovedCounts([...changedCountPaths(base, seen, next)], left);
     const errorsOf = (form: JsonObject) => {
       try {

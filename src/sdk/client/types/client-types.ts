@@ -14,12 +14,20 @@ export type Id = string & { readonly [kind]?: 'id' };
 /** A revision. Any text fits, but an id does not. */
 export type Rev = string & { readonly [kind]?: 'rev' };
 
-/** An app and its version. Further fields are ignored. */
+/** The part of a config file's definition that clients and devices use. */
+interface UpgradeDefinition {
+  readonly upgrade?: ((document: never) => unknown) | undefined;
+}
+
+/** An app and its version, usually the export of its config file. Each database gets the `upgrade` that this declares for it. */
 export interface AppVersion {
   /** Up to 32 of a-z, 0-9, _ and -, with a letter first. */
   readonly name: string;
   /** A whole number from 1. */
   readonly version: number;
+  readonly templates?: Readonly<Record<string, UpgradeDefinition>> | undefined;
+  readonly databases?: Readonly<Record<string, UpgradeDefinition>> | undefined;
+  readonly perUser?: UpgradeDefinition | undefined;
 }
 
 /** The options of `connect`. */

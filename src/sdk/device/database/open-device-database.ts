@@ -3,6 +3,7 @@
 import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
 import { invalidCallError, NoAnswerError, RequestError } from '../../client/client-errors.ts';
 import { SideReads } from '../../client/documents/removal.ts';
+import { runUpgrade, unstableUpgradeError } from '../../client/documents/upgrade-function.ts';
 import { anonymousDatabaseCreatorHash, parseSharedDatabaseName } from '../../client/people/shared-database-names.ts';
 import { clientDatabaseUrlPath } from '../../client/requests/url-paths.ts';
 import { onAbort } from '../../client/requests/waiting.ts';
@@ -33,7 +34,7 @@ import { checkSelectorAgainstReplica, selectorTextWithMissingFields } from './sy
 /** The parts that all databases of a device share. */
 export interface DeviceComponents
   extends Omit<DeviceReplicaOptions, 'database' | 'user'>,
-    Pick<DeviceOptions, 'credentials'> {
+    Pick<DeviceOptions, 'app' | 'credentials'> {
   readonly nodes: DeviceHttpClient;
   readonly tabs: BrowserTabCoordinator;
   /** The open databases of this tab. */
@@ -242,7 +243,8 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   parseDocument(id: string, version: SyncedRevision, onRead?: (name: string) => void): Doc<Body> {
     const document = storedDocumentOf<Body>(id, version);
     try {
-      return this.#options.upgrade?.(onRead ? withWatchedReads(document, onRead) : document) ?? document;
+      const { upgrade } = this.#options;
+      return upgrade ? runUpgrade(upgrade, document, onRead && withWatchedReads(document, onRead)) : document;
     } catch (error) {
       if (error instanceof Error) nameDocumentInUpgradeError(error, id);
       throw error;
@@ -396,10 +398,18 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     await claimAnonymousDatabase(replica);
   }
 
+  /** For a write. Released programs may have an `upgrade` that never settles, so only an `app` is held to that. */
+  #upgradedBodyOf(id: string, version: SyncedRevision, onRead?: (name: string) => void): string {
+    const body = validateAndSerializeDocument(this.parseDocument(id, version, onRead));
+    const isChecked = this.#components.app !== undefined && body !== version.body;
+    if (isChecked && body !== validateAndSerializeDocument(this.parseDocument(id, { ...version, body })))
+      throw unstableUpgradeError(id);
+    return body;
+  }
+
   #replicaOf(user: string | undefined): DeviceReplica {
     const options = this.#options;
-    const upgraded: DeviceReplicaOptions['upgradedBodyOf'] = (id, version, onRead) =>
-      validateAndSerializeDocument(this.parseDocument(id, version, onRead));
+    const upgraded = (...call: Parameters<typeof this.parseDocument>) => this.#upgradedBodyOf(...call);
     return new DeviceReplica({
       ...this.#components,
       user,

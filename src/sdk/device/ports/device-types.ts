@@ -51,7 +51,7 @@ export interface DatabaseOptions<Body> extends SchemaOptions<Body> {
   /** The rule by which this device merges its edits with others. Default: that of the database. */
   readonly resolver?: 'merge' | 'text';
   /** Brings a document of an older shape into today's when it is read. The next save stores the result. It must have no side effects. */
-  readonly upgrade?: (document: Doc<Body>) => Doc<Body>;
+  readonly upgrade?: ((document: Doc<Body>) => Doc<Body>) | undefined;
 }
 
 export interface Watched {

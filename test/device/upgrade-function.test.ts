@@ -1,0 +1,55 @@
+/** Devices and clients find the `upgrade` of a config file, and survive the usual mistakes in such a function. */
+
+import { describe, expect, it } from 'vitest';
+import { connect, type Doc } from '../../src/sdk/client/client.ts';
+import { declaredUpgradeOf } from '../../src/sdk/client/documents/upgrade-function.ts';
+import { newSharedDatabaseName } from '../../src/sdk/client/people/shared-database-names.ts';
+import { define, defineApp } from '../../src/sdk/config/config.ts';
+import { userDatabase } from '../../src/sdk/device/device.ts';
+import { LoneNode } from './lone-node.ts';
+
+type Item = { name?: string; title?: string | undefined; count?: number };
+
+it('each kind of database has the upgrade of its own definition', () => {
+  const [list, news, perUser] = [1, 2, 3].map(() => define<Item>({ upgrade: (item) => item }));
+  const app = defineApp({ name: 'shop', templates: { list: list! }, databases: { news: news! }, perUser: perUser! });
+  const names = [newSharedDatabaseName('list', undefined), 'news', userDatabase('anna'), 'list', 'constructor'];
+  const found = names.map((name) => declaredUpgradeOf(app, name));
+  expect(found).toEqual([list!.upgrade, news!.upgrade, perUser!.upgrade, undefined, undefined]);
+});
+
+describe.each(['device', 'client'])('a %s with the option app', (kind) => {
+  async function notesWith(upgrade: (item: Doc<Item>) => unknown) {
+    const world = await LoneNode.withNotes({ fields: { '*': 'latest' } });
+    const remote = world.client.database<Item>('notes');
+    await remote.attach(await remote.put({ _id: 'a', name: 'milk' }), 'photo', new Blob(['content']));
+    const app = defineApp({ name: 'shop', databases: { notes: define<Item>({ upgrade: upgrade as never }) } });
+    const device = kind === 'device' ? world.phone('notes', { app }).device : undefined;
+    await device?.database('notes').synced();
+    const notes = (device ?? connect(world.node, { app })).database<Item>('notes');
+    const edit = async () => {
+      await notes.update('a', (item) => ({ ...item, count: 1 }));
+      await device?.database('notes').sent();
+    };
+    return { edit, notes, stored: () => remote.get('a') };
+  }
+
+  it('keeps the id and the attachments when its upgrade lists the fields', async () => {
+    const { edit, notes, stored } = await notesWith(({ count, name, title }) => ({ title: name ?? title, count }));
+    await edit();
+    expect(await notes.get('a')).toMatchObject({ _id: 'a', title: 'milk', count: 1 });
+    expect(await stored()).toMatchObject({ count: 1, _attachments: { photo: { length: 7 } } });
+  });
+
+  it('stores nothing when its upgrade changes its own result', async () => {
+    const { edit, stored } = await notesWith(({ name, ...item }) => ({ ...item, title: name }));
+    const before = await stored();
+    await expect(edit()).rejects.toThrow('changes its own result for "a"');
+    expect(await stored()).toEqual(before);
+  });
+
+  it('says that an upgrade cannot be async', async () => {
+    const { notes } = await notesWith(async (item) => item);
+    await expect(notes.get('a')).rejects.toThrow('must not be async');
+  });
+});
