@@ -3,6 +3,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type Doc, openDevice } from '../../src/sdk/device/device.ts';
 import { collect } from '../client/scene.ts';
+import { knownDefect } from '../support/known-defect.ts';
 import { type Line, noNetwork, pullsOnly, RuledWorld, soon } from './ruled-world.ts';
 import { type Item, ShoppingList } from './shopping-list.ts';
 
@@ -96,6 +97,97 @@ describe('a renamed field', () => {
     await ben.sync();
     expect((await list.sidesAfter(anna)).map(({ title }) => title).sort()).toEqual(['MILK', 'OAT MILK']);
   });
+
+  it('conflicts too if the old app writes into the result of such an upgrade', async () => {
+    const { anna, ben, list } = await household({ '*': 'latest' });
+    list.upgrade = ({ name, ...item }) => ({ ...item, title: name?.toUpperCase() ?? item.title });
+    await anna.patch({ set: { note: 'ticked' } });
+    await anna.sync();
+    await ben.sync();
+    await ben.patch({ set: { name: 'oat milk' } });
+    world.letTimePass();
+    await anna.patch({ set: { title: 'SOY' } });
+    await ben.sync();
+    expect((await list.sidesAfter(anna)).map(({ title }) => title).sort()).toEqual(['OAT MILK', 'SOY']);
+  });
+});
+
+describe('a client writes the new name of an upgraded document, and the old app writes the old one', () => {
+  async function upgradedList(rule: 'latest' | 'conflict', upgrade?: ShoppingList['upgrade']) {
+    const { anna, ben, list } = await household({ '*': rule }, { name: 'milk', memo: 'cold' } as Item);
+    list.upgrade = upgrade ?? list.upgrade;
+    await anna.patch({ set: { aisle: 'dairy' } });
+    await anna.sync();
+    await ben.sync();
+    const remote = world.client.database<Item>(list.name);
+    const write = async (title: string) => remote.put({ ...(await remote.get('a'))!, title });
+    return { anna, ben, list, write };
+  }
+
+  it.each([
+    ['latest', 'client', ['soy']],
+    ['latest', 'old app', ['oat']],
+    ['conflict', 'client', ['oat', 'soy']],
+  ] as const)('under %s, with the %s last, they end as %j', async (rule, last, titles) => {
+    const { anna, ben, list, write } = await upgradedList(rule);
+    await write('rice');
+    await ben.sync();
+    const writes = [() => write('soy'), () => ben.patch({ set: { name: 'oat' } })];
+    for (const each of last === 'client' ? writes.toReversed() : writes) {
+      world.letTimePass();
+      await each();
+    }
+    await ben.sync();
+    expect((await list.sidesAfter(anna)).map(({ title }) => title).sort()).toEqual(titles);
+  });
+
+  it('the old app keeps its value of another renamed field', async () => {
+    const { anna, ben, list, write } = await upgradedList(
+      'latest',
+      ({ name, memo, ...item }: Doc<Item> & { memo?: string }) => ({
+        ...item,
+        title: name ?? item.title,
+        note: memo ?? item.note!,
+      }),
+    );
+    await ben.patch({ set: { memo: 'warm' } as Item });
+    world.letTimePass();
+    await write('soy');
+    await ben.sync();
+    expect(await list.sidesAfter(anna)).toEqual([{ aisle: 'dairy', note: 'warm', title: 'soy' }]);
+  });
+});
+
+it.each(['created', 'upgraded'])('the later title of a client wins in a document that it has %s', async (how) => {
+  const { anna, ben, list } = await household({ '*': 'latest' }, how === 'created' ? { title: 'milk' } : undefined);
+  const remote = world.client.database<Item>(list.name, { upgrade: list.upgrade });
+  await remote.update('a', (item) => ({ ...item, title: 'rice' }));
+  await ben.sync();
+  await ben.patch({ set: { name: 'oat' } });
+  world.letTimePass();
+  await remote.update('a', (item) => ({ ...item, title: 'soy' }));
+  await ben.sync();
+  const sides = await list.sidesAfter(anna);
+  knownDefect(() => expect(sides.map(({ title }) => title)).toContain('soy'));
+});
+
+it('a value that has moved out of an object stays beside an earlier one of the old app', async () => {
+  type Nested = Item & { label?: { name?: string | undefined } };
+  const { anna, ben, list } = await household({ '*': 'latest' }, { label: { name: 'milk' } } as Item);
+  list.upgrade = ({ label: { name, ...label } = {}, ...item }: Doc<Nested>) => ({
+    ...item,
+    label,
+    title: name ?? item.title,
+  });
+  await anna.patch({ set: { note: 'ticked' } });
+  await anna.sync();
+  await ben.sync();
+  await ben.patch({ set: { label: { name: 'oat' } } as Item });
+  world.letTimePass();
+  await anna.patch({ set: { title: 'soy' } });
+  await ben.sync();
+  const sides = await list.sidesAfter(anna);
+  knownDefect(() => expect(sides.map(({ title }) => title)).toContain('soy'));
 });
 
 describe.each([{ '*': 'latest' } as const, undefined])('under a validation of the new shape, and %j', (fields) => {

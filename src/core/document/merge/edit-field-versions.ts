@@ -24,7 +24,12 @@ import {
   versionedSubfieldOf,
   writeIdOfRevision,
 } from './field-versions.ts';
-import { type RenamedField, vectorsOfRenamedField } from './renamed-fields.ts';
+import {
+  findLinkedFields,
+  type RenamedField,
+  vectorsOfRemovedFields,
+  vectorsOfRenamedField,
+} from './renamed-fields.ts';
 import { type DocumentUpgrade, describeUpgrade, vectorAfterUpgrade } from './upgrade-writes.ts';
 
 const runsMax = 20_000;
@@ -140,10 +145,21 @@ export function computeEditFieldVersions(
     writeId: writeIdOfRevision(ancestor, digest),
   }));
   const edit = { ...treeParent, value, vector: withWrites({ ...treeParent, value, vector }, writes) };
-  const own = upgraded ? undefined : context.writeId;
-  const moved = renamed.flatMap((each) => vectorsOfRenamedField(each, parents, edit, own));
-  const members = moved.length > 0 ? { ...edit.vector.members, ...Object.fromEntries(moved) } : edit.vector.members;
-  return { ...edit.vector, members, origin };
+  if (!upgraded) {
+    const all = [...findLinkedFields(edit, digest), ...renamed];
+    const removals = all.flatMap((each) => vectorsOfRenamedField(each, parents, edit, context.writeId, digest));
+    return { ...withMembers(edit.vector, removals), origin };
+  }
+  const moves = renamed.flatMap((each) => vectorsOfRenamedField(each, parents, edit, undefined, digest));
+  const moved = { ...edit, vector: withMembers(edit.vector, moves) };
+  return { ...withMembers(moved.vector, vectorsOfRemovedFields(moved, context.writeId, digest)), origin };
+}
+
+function withMembers(
+  vector: FieldVersionVector,
+  members: readonly (readonly [name: string, FieldVersionVector])[],
+): FieldVersionVector {
+  return members.length > 0 ? { ...vector, members: { ...vector.members, ...Object.fromEntries(members) } } : vector;
 }
 
 interface WriteAtPath {
@@ -159,12 +175,12 @@ function withWrites(object: VersionedField, writes: readonly WriteAtPath[]): Fie
       if (!byName.has(name)) byName.set(name, []);
       byName.get(name)!.push({ path: path.slice(1), writeId });
     }
-  if (byName.size === 0) return object.vector;
-  const written = Array.from(byName, ([name, inner]) => [
-    name,
-    inner.reduce(withLastWrite, withWrites(versionedSubfieldOf(object, name), inner)),
-  ]);
-  return { ...object.vector, members: { ...object.vector.members, ...Object.fromEntries(written) } };
+  const written = Array.from(
+    byName,
+    ([name, inner]) =>
+      [name, inner.reduce(withLastWrite, withWrites(versionedSubfieldOf(object, name), inner))] as const,
+  );
+  return withMembers(object.vector, written);
 }
 
 function withLastWrite(vector: FieldVersionVector, { writeId }: WriteAtPath): FieldVersionVector {

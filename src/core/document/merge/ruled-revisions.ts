@@ -61,7 +61,7 @@ export function ruledLocalEdit(
   history: DocumentHistoryReader,
   [revision, own]: Versioned,
   parents: readonly (RevisionWithFieldVersions | undefined)[],
-  { follows, isOfDevice, isRepeatable, isUpgrade, renamed, runs }: FieldWriteIdOptions,
+  { follows, isOfDevice, isRepeatable, isUpgrade, runs }: FieldWriteIdOptions,
 ): FieldVersions {
   const { digest, graph, rules, timeOf } = history;
   const ids = revisionGraphNodeOf(graph, revision).parents;
@@ -78,7 +78,7 @@ export function ruledLocalEdit(
   const earlier = known.map((parent) => parent.vector);
   const times = timesAfterEdit(earlier, writeId, isUpgrade ? undefined : timeOf?.(revision));
   const ruledBy = isOfDevice ? hashOfRules(history) : undefined;
-  return withWriteTimes({ ...vector, ruledBy }, renamed?.length ? withMovedWriteTimes(times) : times);
+  return withWriteTimes({ ...vector, ruledBy }, withMovedWriteTimes(times));
 }
 
 function hashOfRules({ digest, rules = {} }: DocumentHistoryReader): string {
@@ -157,7 +157,7 @@ export function ruledForeignRevision(
   // Traced vectors ascribe the writes of skipped edits to the last one, which was made later.
   const ms = !isTraced || (isPlain && skipped.length === 0) ? timeOf?.(revision) : undefined;
   const earlier = parents.map((parent) => parent.vector);
-  return withWriteTimes(vector, timesAfterEdit(earlier, writeId, ms));
+  return withWriteTimes(vector, withMovedWriteTimes(timesAfterEdit(earlier, writeId, ms)));
 }
 
 /** The field versions of the sides of a merge, with tallies for all counters and sets. Undefined for a side that must wait. */
