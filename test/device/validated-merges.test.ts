@@ -29,6 +29,7 @@ import {
   type DocumentPushOfferRevision,
 } from '../../src/sdk/device/core/push-offers.ts';
 import { withdrawRefusedMerges } from '../../src/sdk/device/core/refused-merges.ts';
+import { buildValidationFunction } from '../../src/tools/push/design-functions.ts';
 import { admin, collect } from '../client/scene.ts';
 import { isLong, sizeOfRun } from '../runner/cases.ts';
 import { holdingNewsInPushes } from './news-relay.ts';
@@ -918,5 +919,42 @@ describe('a dishonest device', () => {
         }),
       );
     expect(valuesOf(await sides(), 'votes')).toEqual(['1', '1']);
+  });
+
+  it.each(['other rules', 'no rules'])(
+    'cannot have the votes of another side counted again by claiming %s',
+    async (claim) => {
+      const board = await Board.open(strategy, fields);
+      const { ann, ben, sides } = await board.card();
+      for (const change of [vote, vote, vote, { note: 'of Ann' }]) await ann.edit(change).push();
+      const { note } = JSON.parse(ann.entry.versions[0]!.marks!).members;
+      board.fields = claim === 'no rules' ? undefined : { at: 'latest' };
+      ben.edit({ votes: 4, note: 'of Ann' });
+      board.fields = fields;
+      // The note makes Ann's side a part of the base, so the function sees one vote.
+      await ben.push(forging(({ members }) => Object.assign(members, { note })));
+      expect(valuesOf(await sides(), 'votes')).toEqual(['3', '4']);
+    },
+  );
+});
+
+describe.each([
+  `(card) => (typeof card.memo === 'string' ? undefined : 'Needs a memo.')`,
+  '(card) => void card.memo.trim()',
+])('a renamed field under the validation %s of a config file', (validate) => {
+  const upgrade = ({ note, ...card }: Json) => ({ ...card, memo: note ?? card.memo });
+
+  it.each([true, false])('ends with its later value (which arrives first: %s)', async (isFirst) => {
+    const guard = `(${buildValidationFunction(validate, String(upgrade))})(doc, old, user);`;
+    const { ann, ben, sides } = await (await Board.open('multi-leader', { '*': 'latest' }, guard)).card();
+    ann.upgrade = upgrade;
+    await ann.edit({ a: 1 }).push();
+    ben.edit({ note: 'oat' });
+    const editedMs = Date.now();
+    await expect.poll(() => Date.now()).toBeGreaterThan(editedMs + 5);
+    ann.edit({ memo: 'soy' });
+    for (const phone of isFirst ? [ann, ben] : [ben, ann]) await phone.push();
+    expect([...ann.refusals, ...ben.refusals]).toEqual([]);
+    expect(valuesOf((await sides()).map(upgrade), 'memo')).toEqual(['soy']);
   });
 });

@@ -17,7 +17,7 @@ import { assert } from '../../errors/errors.ts';
 import type { RevisionPath } from '../document.ts';
 import { formatRevisionId, generationOf, type RevisionId } from '../graph/revision.ts';
 import { findRevisionGraphNode, isLeafRevision, revisionGraphNodeOf } from '../graph/revision-graph.ts';
-import { isJsonObject } from '../json/json-values.ts';
+import { isJsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import { hasSameContent } from '../same-content.ts';
 import { checkPushedFieldVersions } from './checked-field-versions.ts';
 import type { MultiParentRevision, ResolvableLeaf } from './conflict-resolution.ts';
@@ -40,6 +40,7 @@ import {
 import { type LeafMergeInput, mergeConflictingLeaves } from './merge-leaves.ts';
 import { contentOfFields, contentOfOutline } from './outlined-content.ts';
 import { checkPushedCounts, endsUnseenWrites } from './pushed-deletion.ts';
+import { findLinkedFields } from './renamed-fields.ts';
 import { withStoredTallies } from './ruled-revisions.ts';
 import { formatTallies } from './tallied-fields.ts';
 import {
@@ -156,7 +157,7 @@ export function reviewPushedRevision(pushed: PushedRevision, given: LeafMergeInp
     case 'plain_edit':
       return { ...edit, fieldVersions: undefined, overwritten: [], detours: [] };
     case 'versioned_edit':
-      return { ...edit, ...reviewFieldVersions(pushed, own, sides, given, readLeaves) };
+      return { ...edit, ...reviewFieldVersions(pushed, own, { merged, sides }, given, readLeaves) };
   }
 }
 
@@ -205,7 +206,7 @@ function parentAmong(leaves: readonly ResolvableLeaf[], parent: RevisionId): Res
 function reviewFieldVersions(
   pushed: PushedRevision,
   own: VersionedDocument,
-  sides: Base['sides'],
+  { merged, sides }: Base,
   given: LeafMergeInput,
   readLeaves: () => readonly VersionedLeaf[],
 ): Pick<PushedEditReview, 'counted' | 'detours' | 'fieldVersions' | 'overwritten'> {
@@ -214,11 +215,26 @@ function reviewFieldVersions(
   const isComparable = bases[0] !== undefined && bases[0].vector.origin === own.vector.origin;
   const detourResults = new Map(pushed.detourResults.map(([path, result]) => [JSON.stringify(path), result]));
   const detours: Detour[] = [];
+  const linked = new Map(findLinkedFields(own, history.digest).map(({ from, to }) => [from, to]));
   const judge = (detour: Detour) => {
-    detours.push(detour);
+    // A value that fits the old name of a renamed field stands under the new one.
+    const to = detour.source === 'made_up' && detour.path.length === 1 && linked.get(detour.path[0]!);
+    const value = to ? (ownFieldIfJsonObject(own.value, to) ?? ownFieldIfJsonObject(bases[0]?.value, to)) : undefined;
+    detours.push({ ...detour, value: value ?? detour.value });
     return detourResults.get(JSON.stringify(detour.path)) ?? 'allowed';
   };
-  const checked = checkPushedFieldVersions(own, isComparable ? bases : [unversioned(undefined)], readLeaves(), judge);
+  const parent = merged.length > 1 ? versionedSide(history, parentAmong(merged, pushed.parent!)) : undefined;
+  // A node derives missing tallies from the difference to the parent. That would repeat the counts that the base has from other sides.
+  const hasBorrowedCounts = parent && bases[0] && formatTallies(parent.vector) !== formatTallies(bases[0].vector);
+  const claimed = hasBorrowedCounts
+    ? { ...own, vector: { ...own.vector, ruledBy: undefined, times: own.vector.times || {} } }
+    : own;
+  const checked = checkPushedFieldVersions(
+    claimed,
+    isComparable ? bases : [unversioned(undefined)],
+    readLeaves(),
+    judge,
+  );
   const vector = pushed.deleted ? decodeFieldVersions(checked.fieldVersions ?? '') : undefined;
   const parents = [pushed.parent ?? [], pushed.named].flat();
   const deletion = vector && { own, checked: vector, parents, bases, leaves: readLeaves() };
