@@ -16,8 +16,10 @@ import {
   strategies,
   vote,
 } from '../device/ruled-world.ts';
+import { ShoppingList } from '../device/shopping-list.ts';
 import { runTextStory } from '../device/text-stories.ts';
 import { isLong } from '../runner/cases.ts';
+import { knownDefect } from '../support/known-defect.ts';
 import { releasedLibrary, releasedMain } from './build.ts';
 import { openHarness, type TestNode } from './harness.ts';
 
@@ -254,4 +256,21 @@ describe.each([
       if (card === before) await old.tab(noNetwork, remove);
     }
   });
+});
+
+it('a device of 0.5.0 that merges three sides of a renamed field keeps each value', async (context) => {
+  const open = await openDeviceOf('0.5.0', context);
+  let titles = new Set<unknown>(['oat', 'rice', 'soy']);
+  // The order of the sides depends on random ids.
+  for (let round = 0; round < 60 && titles.size === 3; round++) {
+    const list = await ShoppingList.create(world, { '*': 'conflict' }, { name: 'milk' });
+    const [anna, cleo] = [await list.person(true), await list.person(true)];
+    const ben = await world.person(list.name, { open });
+    await anna.patch({ set: { title: 'soy' } });
+    await cleo.patch({ set: { title: 'rice' } });
+    for (const note of 'abcdefg') await ben.edit(() => ({ name: 'oat', note }) as Card);
+    for (const person of [anna, cleo, ben, ben]) await person.sync();
+    titles = new Set((await list.sidesAfter(anna)).map(({ title }) => title));
+  }
+  knownDefect(() => expect(titles.size).toBe(3));
 });
