@@ -4,8 +4,8 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { type Doc, openDevice } from '../../src/sdk/device/device.ts';
 import { collect } from '../client/scene.ts';
 import { knownDefect } from '../support/known-defect.ts';
-import { type Line, noNetwork, pullsOnly, RuledWorld, soon } from './ruled-world.ts';
-import { type Item, ShoppingList } from './shopping-list.ts';
+import { type Card, type Line, noNetwork, pullsOnly, RuledWorld, soon } from './ruled-world.ts';
+import { type Item, ShoppingList, sidesIn } from './shopping-list.ts';
 
 const world = new RuledWorld();
 const needsTitle = `if (!arguments[0]._deleted && typeof arguments[0].title !== 'string') throw { forbidden: 'needs a title' };`;
@@ -240,6 +240,20 @@ describe('a number that becomes a counter', () => {
     const remote = world.client.database<Item>(list.name);
     await ben.tab(slowPush, () => expect.poll(() => remote.get('a'), soon).toMatchObject({ count: 5 }));
     expect(await list.sidesAfter(ben, anna)).toMatchObject([{ count: 5 }]);
+  });
+
+  it('adds no seed to another creation, also if the node has forgotten the first revision', async () => {
+    const { name, remote } = await world.emptyBoard({ strategy: 'multi-leader', fields: { '*': 'latest' } });
+    const [anna, ben] = [await world.person(name), await world.person(name)];
+    await anna.tab(noNetwork, (cards) => cards.seed([{ _id: 'a', votes: 5 }]));
+    await ben.tab(noNetwork, (cards) => cards.put({ _id: 'a', votes: 10 }));
+    await anna.sync();
+    const init = { method: 'PUT', headers: { 'content-type': 'application/json' }, body: '2' };
+    expect((await world.fetch(`/${name}/_revs_limit`, init)).status).toBe(200);
+    for (const title of 'abcdef') await remote.update('a', (card) => ({ ...card, title }));
+    await world.configure(name, { fields: { votes: 'counter', '*': 'latest' } });
+    for (const person of [ben, anna, ben]) expect(await person.sync()).toEqual([]);
+    expect((await sidesIn(remote as never)).map((side) => (side as Card).votes).sort()).toEqual([10, 5]);
   });
 
   it('conflicts with a change that the node took under the former rule', async () => {

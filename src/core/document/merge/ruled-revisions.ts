@@ -45,10 +45,10 @@ export function withStoredTallies(
   revision: RevisionId,
   given: RevisionWithFieldVersions,
 ): RevisionWithFieldVersions {
-  const { digest, graph, rules, timeOf } = history;
+  const { digest, rules, timeOf } = history;
   const [stored, writeId] = [readStoredFieldVersions(history, revision), writeIdOfRevision(revision, digest)];
   const own = given.isOutline ? { ...given, value: withCountersOfOutline(given.value, given.vector) } : given;
-  const vector = withStartingTallies(own, stored, [revision, writeId, graph], documentRuleScope(rules));
+  const vector = withStartingTallies(own, stored, [revision, writeId, history], documentRuleScope(rules));
   if (vector.times || generationOf(revision) > 1) return { ...own, vector };
   return { ...own, vector: withWriteTimes(vector, timesAfterEdit([], writeId, timeOf?.(revision))) };
 }
@@ -143,7 +143,7 @@ export function ruledForeignRevision(
   [revision, own]: Versioned,
   { isKnown, isTraced }: ForeignRevisionOptions,
 ): FieldVersions | undefined {
-  const { graph, rules, timeOf } = history;
+  const { rules, timeOf } = history;
   const { areEdits, isFlagged, parents, skipped, writeId } = editsSinceAncestor(history, revision, isKnown);
   const isPlain = areEdits && !isFlagged;
   const scope = documentRuleScope(rules);
@@ -152,7 +152,7 @@ export function ruledForeignRevision(
   const recorded = hidesEdits
     ? withAllTalliesWritten({ ...own, vector: counted }, scope, { writeId, skipped })
     : counted;
-  const vector = withStartingTallies({ ...own, vector: recorded }, recorded, [revision, writeId, graph], scope);
+  const vector = withStartingTallies({ ...own, vector: recorded }, recorded, [revision, writeId, history], scope);
   if (isFlagged && isTraced && formatTallies(vector) !== '') return undefined;
   // Traced vectors ascribe the writes of skipped edits to the last one, which was made later.
   const ms = !isTraced || (isPlain && skipped.length === 0) ? timeOf?.(revision) : undefined;

@@ -3,8 +3,7 @@
  * whether the difference of an edit is known. ruled-revisions.ts calls it once the version vectors are done.
  */
 
-import type { RevisionId } from '../graph/revision.ts';
-import type { RevisionGraph } from '../graph/revision-graph.ts';
+import { generationOf, type RevisionId } from '../graph/revision.ts';
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import type { FieldWriteIdOptions } from './edit-field-versions.ts';
@@ -22,6 +21,7 @@ import {
   truncateFieldWriteHistory,
   type VersionedField,
   versionedSubfieldOf,
+  writeIdOfRevision,
 } from './field-versions.ts';
 import {
   counterValueOf,
@@ -35,6 +35,7 @@ import {
   type TalliedValue,
   tallyAfterEdit,
 } from './tallies.ts';
+import type { DocumentHistoryReader } from './traced-field-versions.ts';
 import { hasDefaultValues } from './yielding-roots.ts';
 
 type VersionedDocument = VersionedField<FieldVersions>;
@@ -66,12 +67,12 @@ function mapTalliedFields<Of extends FieldVersionVector>(
 /**
  * Gives each counter and set of a revision a tally: the recorded one, or one that begins with its last write. So all revisions that
  * have one value when the field becomes a counter begin alike. A first revision is an edit like any other, so two people who create
- * one document both count. A default's numbers and items are no such edit.
+ * one document both count. A default's numbers and items are no such edit, and a forgotten first revision may have been a default.
  */
 export function withStartingTallies(
   own: VersionedDocument,
   recorded: FieldVersions | undefined,
-  [revision, ownId, graph]: readonly [RevisionId, FieldWriteId, RevisionGraph],
+  [revision, ownId, { digest, graph }]: readonly [RevisionId, FieldWriteId, DocumentHistoryReader],
   scope: FieldRuleScope,
 ): FieldVersions {
   return mapTalliedFields(own, recorded ? [{ ...own, vector: recorded }] : [], scope, ({ value, vector }, [stored]) => {
@@ -79,10 +80,12 @@ export function withStartingTallies(
     if (isTallyOfValue(tally, value)) return { ...vector, tally };
     const [last, ...others] = recorded?.times ? stored!.vector.heads : [];
     const writeId = last && others.length === 0 ? splitFieldWriteId(last)[0] : ownId;
-    const isGiven =
-      hasDefaultValues(writeId === ownId ? revision : graph.nodes.at(-1)!.revision) &&
-      (Array.isArray(value) ? value.length > 0 : value !== 0);
-    if (generationOfWrite(writeId) > 1 || isGiven) return { ...vector, tally: startTally(value, writeId) };
+    const started = { ...vector, tally: startTally(value, writeId) };
+    if (generationOfWrite(writeId) > 1) return started;
+    const isWriter = (each: RevisionId) => generationOf(each) === 1 && writeIdOfRevision(each, digest) === writeId;
+    const root = writeId === ownId ? revision : graph.nodes.findLast((node) => isWriter(node.revision))?.revision;
+    const isEmpty = Array.isArray(value) ? value.length === 0 : value === 0;
+    if (!isEmpty && (root === undefined || hasDefaultValues(root))) return started;
     return { ...vector, tally: tallyAfterEdit(emptyTalliedValue(value), value, { writeId }) };
   });
 }
