@@ -108,6 +108,8 @@ export interface FieldWriteIdOptions {
   readonly isUpgrade?: boolean | undefined;
   /** Only of an upgrade. See upgrade-writes.ts. */
   readonly converted?: readonly FieldPathAndValue[] | undefined;
+  /** Only of an upgrade: it would join an old app's value with that of the new field, so the two need no conflict. */
+  readonly keepsBoth?: boolean | undefined;
   /** The fields that the author's app has renamed. */
   readonly renamed?: readonly RenamedField[] | undefined;
   /** Writes that the difference from the parent may not show, the oldest first. */
@@ -152,7 +154,8 @@ export function computeEditFieldVersions(
   }
   const moves = renamed.flatMap((each) => vectorsOfRenamedField(each, parents, edit, undefined, digest));
   const moved = { ...edit, vector: withMembers(edit.vector, moves) };
-  return { ...withMembers(moved.vector, vectorsOfRemovedFields(moved, context.writeId, digest)), origin };
+  const removed = author.keepsBoth ? [] : vectorsOfRemovedFields(moved, context.writeId, digest);
+  return { ...withMembers(moved.vector, removed), origin };
 }
 
 function withMembers(

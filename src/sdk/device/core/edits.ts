@@ -40,7 +40,7 @@ import {
   versionInDeviceEntry,
 } from './document-entry.ts';
 import { deviceHistoryReaderOf } from './history-reader.ts';
-import { findRenamedFields } from './upgrade-probes.ts';
+import { findRenamedFields, keepsBothValues } from './upgrade-probes.ts';
 
 export interface DeviceEdit {
   readonly parents: readonly RevisionId[];
@@ -217,6 +217,7 @@ function fieldVersionsOfEdit(
     : { digest, runs, replaces, knownWrites, isRepeatable: parents.length > 1 };
   const probed = !deleted && parents[0] && findRevisionInDeviceEntry(entry, isUpgrade ? parents[0] : revision);
   const renamed = probed ? findRenamedFields(entry.id, probed, context) : [];
+  const keepsBoth = isUpgrade && probed ? keepsBothValues(entry.id, probed, context) : false;
   const history = deviceHistoryReaderOf(entry, graph, context);
-  return fieldVersionsForLocalEdit(history, revision, { ...author, renamed, isOfDevice: !deleted });
+  return fieldVersionsForLocalEdit(history, revision, { ...author, keepsBoth, renamed, isOfDevice: !deleted });
 }

@@ -58,6 +58,19 @@ export function findRenamedFields(
   });
 }
 
+/** Whether the upgrade joins an old field with the new one, when a document has both. Neither value is hidden then. */
+export function keepsBothValues(id: string, version: SyncedRevision, { upgradedBodyOf }: DeviceWriteContext): boolean {
+  if (!upgradedBodyOf) return false;
+  try {
+    const wanted = upgradedBodyOf(id, version);
+    const both = JSON.stringify({ ...JSON.parse(version.body), ...JSON.parse(wanted) });
+    return upgradedBodyOf(id, { ...version, body: both }) !== wanted;
+  } catch {
+    // An upgrade that cannot read a mixture of shapes must not get one from a merge.
+    return false;
+  }
+}
+
 /** @returns the fields with their new values */
 export function findConvertedFields(body: string, upgrade: (body: string) => string): FieldPathAndValue[] {
   const wanted = upgrade(body);
