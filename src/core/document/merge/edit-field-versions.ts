@@ -24,7 +24,12 @@ import {
   versionedSubfieldOf,
   writeIdOfRevision,
 } from './field-versions.ts';
-import { type RenamedField, vectorsOfRenamedField } from './renamed-fields.ts';
+import {
+  findLinkedFields,
+  type RenamedField,
+  vectorsOfRemovedFields,
+  vectorsOfRenamedField,
+} from './renamed-fields.ts';
 import { type DocumentUpgrade, describeUpgrade, vectorAfterUpgrade } from './upgrade-writes.ts';
 
 const runsMax = 20_000;
@@ -103,6 +108,8 @@ export interface FieldWriteIdOptions {
   readonly isUpgrade?: boolean | undefined;
   /** Only of an upgrade. See upgrade-writes.ts. */
   readonly converted?: readonly FieldPathAndValue[] | undefined;
+  /** Only of an upgrade: it would join an old app's value with that of the new field, so the two need no conflict. */
+  readonly keepsBoth?: boolean | undefined;
   /** The fields that the author's app has renamed. */
   readonly renamed?: readonly RenamedField[] | undefined;
   /** Writes that the difference from the parent may not show, the oldest first. */
@@ -140,10 +147,22 @@ export function computeEditFieldVersions(
     writeId: writeIdOfRevision(ancestor, digest),
   }));
   const edit = { ...treeParent, value, vector: withWrites({ ...treeParent, value, vector }, writes) };
-  const own = upgraded ? undefined : context.writeId;
-  const moved = renamed.flatMap((each) => vectorsOfRenamedField(each, parents, edit, own));
-  const members = moved.length > 0 ? { ...edit.vector.members, ...Object.fromEntries(moved) } : edit.vector.members;
-  return { ...edit.vector, members, origin };
+  if (!upgraded) {
+    const all = [...findLinkedFields(edit, digest), ...renamed];
+    const removals = all.flatMap((each) => vectorsOfRenamedField(each, parents, edit, context.writeId, digest));
+    return { ...withMembers(edit.vector, removals), origin };
+  }
+  const moves = renamed.flatMap((each) => vectorsOfRenamedField(each, parents, edit, undefined, digest));
+  const moved = { ...edit, vector: withMembers(edit.vector, moves) };
+  const removed = author.keepsBoth ? [] : vectorsOfRemovedFields(moved, context.writeId, digest);
+  return { ...withMembers(moved.vector, removed), origin };
+}
+
+function withMembers(
+  vector: FieldVersionVector,
+  members: readonly (readonly [name: string, FieldVersionVector])[],
+): FieldVersionVector {
+  return members.length > 0 ? { ...vector, members: { ...vector.members, ...Object.fromEntries(members) } } : vector;
 }
 
 interface WriteAtPath {
@@ -159,12 +178,12 @@ function withWrites(object: VersionedField, writes: readonly WriteAtPath[]): Fie
       if (!byName.has(name)) byName.set(name, []);
       byName.get(name)!.push({ path: path.slice(1), writeId });
     }
-  if (byName.size === 0) return object.vector;
-  const written = Array.from(byName, ([name, inner]) => [
-    name,
-    inner.reduce(withLastWrite, withWrites(versionedSubfieldOf(object, name), inner)),
-  ]);
-  return { ...object.vector, members: { ...object.vector.members, ...Object.fromEntries(written) } };
+  const written = Array.from(
+    byName,
+    ([name, inner]) =>
+      [name, inner.reduce(withLastWrite, withWrites(versionedSubfieldOf(object, name), inner))] as const,
+  );
+  return withMembers(object.vector, written);
 }
 
 function withLastWrite(vector: FieldVersionVector, { writeId }: WriteAtPath): FieldVersionVector {

@@ -45,10 +45,10 @@ export function withStoredTallies(
   revision: RevisionId,
   given: RevisionWithFieldVersions,
 ): RevisionWithFieldVersions {
-  const { digest, graph, rules, timeOf } = history;
+  const { digest, rules, timeOf } = history;
   const [stored, writeId] = [readStoredFieldVersions(history, revision), writeIdOfRevision(revision, digest)];
   const own = given.isOutline ? { ...given, value: withCountersOfOutline(given.value, given.vector) } : given;
-  const vector = withStartingTallies(own, stored, [revision, writeId, graph], documentRuleScope(rules));
+  const vector = withStartingTallies(own, stored, [revision, writeId, history], documentRuleScope(rules));
   if (vector.times || generationOf(revision) > 1) return { ...own, vector };
   return { ...own, vector: withWriteTimes(vector, timesAfterEdit([], writeId, timeOf?.(revision))) };
 }
@@ -61,7 +61,7 @@ export function ruledLocalEdit(
   history: DocumentHistoryReader,
   [revision, own]: Versioned,
   parents: readonly (RevisionWithFieldVersions | undefined)[],
-  { follows, isOfDevice, isRepeatable, isUpgrade, renamed, runs }: FieldWriteIdOptions,
+  { follows, isOfDevice, isRepeatable, isUpgrade, runs }: FieldWriteIdOptions,
 ): FieldVersions {
   const { digest, graph, rules, timeOf } = history;
   const ids = revisionGraphNodeOf(graph, revision).parents;
@@ -78,7 +78,7 @@ export function ruledLocalEdit(
   const earlier = known.map((parent) => parent.vector);
   const times = timesAfterEdit(earlier, writeId, isUpgrade ? undefined : timeOf?.(revision));
   const ruledBy = isOfDevice ? hashOfRules(history) : undefined;
-  return withWriteTimes({ ...vector, ruledBy }, renamed?.length ? withMovedWriteTimes(times) : times);
+  return withWriteTimes({ ...vector, ruledBy }, withMovedWriteTimes(times));
 }
 
 function hashOfRules({ digest, rules = {} }: DocumentHistoryReader): string {
@@ -143,7 +143,7 @@ export function ruledForeignRevision(
   [revision, own]: Versioned,
   { isKnown, isTraced }: ForeignRevisionOptions,
 ): FieldVersions | undefined {
-  const { graph, rules, timeOf } = history;
+  const { rules, timeOf } = history;
   const { areEdits, isFlagged, parents, skipped, writeId } = editsSinceAncestor(history, revision, isKnown);
   const isPlain = areEdits && !isFlagged;
   const scope = documentRuleScope(rules);
@@ -152,12 +152,12 @@ export function ruledForeignRevision(
   const recorded = hidesEdits
     ? withAllTalliesWritten({ ...own, vector: counted }, scope, { writeId, skipped })
     : counted;
-  const vector = withStartingTallies({ ...own, vector: recorded }, recorded, [revision, writeId, graph], scope);
+  const vector = withStartingTallies({ ...own, vector: recorded }, recorded, [revision, writeId, history], scope);
   if (isFlagged && isTraced && formatTallies(vector) !== '') return undefined;
   // Traced vectors ascribe the writes of skipped edits to the last one, which was made later.
   const ms = !isTraced || (isPlain && skipped.length === 0) ? timeOf?.(revision) : undefined;
   const earlier = parents.map((parent) => parent.vector);
-  return withWriteTimes(vector, timesAfterEdit(earlier, writeId, ms));
+  return withWriteTimes(vector, withMovedWriteTimes(timesAfterEdit(earlier, writeId, ms)));
 }
 
 /** The field versions of the sides of a merge, with tallies for all counters and sets. Undefined for a side that must wait. */
