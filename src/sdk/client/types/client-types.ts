@@ -16,6 +16,7 @@ export type Rev = string & { readonly [kind]?: 'rev' };
 
 /** The part of a config file's definition that clients and devices use. */
 interface UpgradeDefinition {
+  /** Counts where a call of `database` names none. */
   readonly upgrade?: ((document: never) => unknown) | undefined;
 }
 
