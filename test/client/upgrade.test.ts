@@ -1,6 +1,6 @@
 /** The option `upgrade` of a client's database: reads give the new shape, and writes store only what the program has changed. */
 
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type Doc, type Schema, type Settings } from '../../src/sdk/client/client.ts';
 import { newSharedDatabaseName } from '../../src/sdk/client/people/shared-database-names.ts';
 import { followTemplate } from '../../src/sdk/worker/worker.ts';
@@ -113,6 +113,20 @@ it('a node judges only by the stable fields', async () => {
     await expect(call()).rejects.toMatchObject(refusal);
   await items.patch('a', { set: { done: true } });
   expect(await stored()).toEqual({ name: 'milk', done: true });
+});
+
+it("a released program that hands on a device's options is warned once, and its calls go on", async () => {
+  const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const items = world.client.database<Item>((await list()).name, { upgrade });
+  await items.patch('a', { set: { done: true } });
+  expect(await firstOf(items.find({ selector: { done: true } }))).toMatchObject(upgraded);
+  const parts = { selector: { done: true }, fields: ['_id', 'name'] } as never;
+  expect([await firstOf(items.find(parts)), ...(await firstOf(items.live(parts)))!]).toMatchObject([
+    { name: 'milk' },
+    { name: 'milk' },
+  ]);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('A node sees "done" as it is stored')]]);
 });
 
 type Items = Awaited<ReturnType<typeof list>>['items'];

@@ -131,7 +131,8 @@ export function findRemoteDocuments<Body>(
     };
     checkSelectorIsJson(query.selector);
     const { bookmark, docs } = await fetchQueryPage(target, { ...query, limit, after }, call);
-    const documents = docs.map((doc) => target.upgrader?.upgrade(doc) ?? doc);
+    const upgrader = 'fields' in query && query.fields ? undefined : target.upgrader;
+    const documents = docs.map((doc) => upgrader?.upgrade(doc) ?? doc);
     return { documents, next: docs.length < limit ? undefined : bookmark };
   }
   return {

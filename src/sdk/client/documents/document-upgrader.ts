@@ -29,11 +29,12 @@ export function applyUpgrade<Document>(document: Document, upgrade: Upgrade | un
 export class DocumentUpgrader {
   readonly #target: DatabaseNameAndCallExecutor;
   readonly #upgrade: Upgrade;
-  readonly #stableFields: readonly string[];
+  readonly #stableFields: readonly string[] | undefined;
+  #hasWarned = false;
   /** Revisions that have today's shape. A write that replaces one of them needs no read. */
   readonly #current = new Set<string>();
 
-  constructor(target: DatabaseNameAndCallExecutor, upgrade: Upgrade, stableFields: readonly string[] = []) {
+  constructor(target: DatabaseNameAndCallExecutor, upgrade: Upgrade, stableFields?: readonly string[]) {
     this.#target = target;
     this.#upgrade = upgrade;
     this.#stableFields = stableFields;
@@ -57,8 +58,7 @@ export class DocumentUpgrader {
 
   /** @throws RequestError 400 `not_upgraded` */
   checkQuery({ fields, selector, sort = [] }: CouchQuery): void {
-    if (fields)
-      throw invalidCallError('`upgrade` needs whole documents, so a query takes no `fields`.', 'not_upgraded');
+    if (fields) this.#refuse('`upgrade` needs whole documents, and a query with `fields` gives parts of stored ones.');
     const sorted = sort.flatMap((each) => (isJsonObject(each) ? Object.keys(each) : each));
     this.checkFields([...selectedFieldsOf(selector), ...sorted]);
   }
@@ -66,10 +66,18 @@ export class DocumentUpgrader {
   /** For the paths by which a node would judge. @throws RequestError 400 `not_upgraded` */
   checkFields(paths: readonly string[]): void {
     const names = paths.map((path) => splitFieldPath(path)[0]!);
-    const name = names.find((each) => each[0] !== '_' && !this.#stableFields.includes(each));
+    const name = names.find((each) => each[0] !== '_' && !this.#stableFields?.includes(each));
     if (name === undefined) return;
-    const reason = `A node sees "${name}" as it is stored. If \`upgrade\` never changes it, name it in \`stableFields\`.`;
-    throw invalidCallError(reason, 'not_upgraded');
+    this.#refuse(
+      `A node sees "${name}" as it is stored. If \`upgrade\` never changes it, name it in \`stableFields\`.`,
+    );
+  }
+
+  /** A released program may hand a device's options to the client. It has neither `app` nor `stableFields`, and its calls must go on. */
+  #refuse(reason: string): void {
+    if (this.#stableFields || this.#target.calls.options.app) throw invalidCallError(reason, 'not_upgraded');
+    if (!this.#hasWarned) console.warn(`Tercet, database "${this.#target.database}": ${reason}`);
+    this.#hasWarned = true;
   }
 
   /**

@@ -33,8 +33,9 @@ export async function* followRemoteQuery(
 ): AsyncIterable<readonly Stored[]> {
   checkCallOptions(call);
   checkSelectorIsJson(query.selector);
-  const { calls, database, upgrader } = target;
+  const { calls, database } = target;
   const { fields, selector } = query;
+  const upgrader = fields ? undefined : target.upgrader;
   const limit = Math.min(query.limit ?? Infinity, liveDocumentsMax + 1);
   const watch = watcher.watch(
     { database, format: 'changes', selector, include_docs: !fields, other_ids: selector && true },
