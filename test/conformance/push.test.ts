@@ -71,6 +71,14 @@ test('the sandbox has each global that a function may use', async () => {
   expect((await as('root', 'PUT /news/a', {})).json.reason).toBe(`${sandboxGlobals.size}`);
 });
 
+test("a push refuses an upgrade of the users' databases that the app would not find under their prefix", async () => {
+  const { as, push } = await openPushWorld({ nodes: 1 });
+  await as('root', 'PUT /_node/_local/_config/couch_peruser/database_prefix', 'own-');
+  const perUser = 'perUser: define({ upgrade: (item) => item })';
+  await expect(push(perUser)).rejects.toThrow("Add perUserPrefix: 'own-'");
+  await push(`${perUser}, perUserPrefix: 'own-'`);
+});
+
 test.each(['single-leader', 'multi-leader', 'leaderless'])(
   'views and indexes reach existing %s databases, at the same address in each kind',
   async (strategy) => {

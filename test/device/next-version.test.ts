@@ -3,7 +3,6 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type Doc, openDevice } from '../../src/sdk/device/device.ts';
 import { collect } from '../client/scene.ts';
-import { knownDefect } from '../support/known-defect.ts';
 import { type Card, type Line, noNetwork, pullsOnly, RuledWorld, soon } from './ruled-world.ts';
 import { type Item, ShoppingList, sidesIn } from './shopping-list.ts';
 
@@ -156,38 +155,6 @@ describe('a client writes the new name of an upgraded document, and the old app 
     await ben.sync();
     expect(await list.sidesAfter(anna)).toEqual([{ aisle: 'dairy', note: 'warm', title: 'soy' }]);
   });
-});
-
-it.each(['created', 'upgraded'])('the later title of a client wins in a document that it has %s', async (how) => {
-  const { anna, ben, list } = await household({ '*': 'latest' }, how === 'created' ? { title: 'milk' } : undefined);
-  const remote = world.client.database<Item>(list.name, { upgrade: list.upgrade });
-  await remote.update('a', (item) => ({ ...item, title: 'rice' }));
-  await ben.sync();
-  await ben.patch({ set: { name: 'oat' } });
-  world.letTimePass();
-  await remote.update('a', (item) => ({ ...item, title: 'soy' }));
-  await ben.sync();
-  const sides = await list.sidesAfter(anna);
-  knownDefect(() => expect(sides.map(({ title }) => title)).toContain('soy'));
-});
-
-it('a value that has moved out of an object stays beside an earlier one of the old app', async () => {
-  type Nested = Item & { label?: { name?: string | undefined } };
-  const { anna, ben, list } = await household({ '*': 'latest' }, { label: { name: 'milk' } } as Item);
-  list.upgrade = ({ label: { name, ...label } = {}, ...item }: Doc<Nested>) => ({
-    ...item,
-    label,
-    title: name ?? item.title,
-  });
-  await anna.patch({ set: { note: 'ticked' } });
-  await anna.sync();
-  await ben.sync();
-  await ben.patch({ set: { label: { name: 'oat' } } as Item });
-  world.letTimePass();
-  await anna.patch({ set: { title: 'soy' } });
-  await ben.sync();
-  const sides = await list.sidesAfter(anna);
-  knownDefect(() => expect(sides.map(({ title }) => title)).toContain('soy'));
 });
 
 describe.each([{ '*': 'latest' } as const, undefined])('under a validation of the new shape, and %j', (fields) => {

@@ -26,8 +26,15 @@ export class ShoppingList {
     this.name = name;
   }
 
-  static async create(world: RuledWorld, fields: Settings['fields'], first: Item): Promise<ShoppingList> {
-    const { name } = await world.board({ strategy: 'multi-leader', ...(fields && { fields }) }, first as object);
+  /** @param first undefined for an empty list */
+  static async create(
+    world: RuledWorld,
+    fields: Settings['fields'],
+    first: Item | undefined,
+    strategy: Settings['strategy'] = 'multi-leader',
+  ): Promise<ShoppingList> {
+    const { name, remote } = await world.emptyBoard({ strategy, ...(fields && { fields }) });
+    if (first) await remote.put({ _id: 'a', ...(first as object) });
     return new ShoppingList(world, name);
   }
 

@@ -16,6 +16,10 @@ it('each kind of database has the upgrade of its own definition', () => {
   const names = [newSharedDatabaseName('list', undefined), 'news', userDatabase('anna'), 'list', 'constructor'];
   const found = names.map((name) => declaredUpgradeOf(app, name));
   expect(found).toEqual([list!.upgrade, news!.upgrade, perUser!.upgrade, undefined, undefined]);
+  const prefixed = ['own-616e6e61', userDatabase('anna')].map((name) =>
+    declaredUpgradeOf({ ...app, perUserPrefix: 'own-' }, name),
+  );
+  expect(prefixed).toEqual([perUser!.upgrade, undefined]);
 });
 
 describe.each(['device', 'client'])('a %s with the option app', (kind) => {

@@ -18,6 +18,7 @@ import type { FieldRules } from '../../src/core/document/merge/field-rules.ts';
 import { writeIdOfRevision } from '../../src/core/document/merge/field-versions.ts';
 import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
 import type { Settings } from '../../src/sdk/client/client.ts';
+import { findMovedFields } from '../../src/sdk/client/documents/moved-fields.ts';
 import type { DeviceDocumentEntry, DeviceWriteContext } from '../../src/sdk/device/core/document-entry.ts';
 import { canonicalDocumentBodyOf } from '../../src/sdk/device/core/edits.ts';
 import { applyOwnEdit } from '../../src/sdk/device/core/own-edits.ts';
@@ -93,6 +94,7 @@ class Phone {
       user,
       timeOf,
       upgradedBodyOf: (_, { body }) => canonicalDocumentBodyOf({ ...this.upgrade(JSON.parse(body)) }),
+      movedFieldsOf: (_, { body }) => findMovedFields(JSON.parse(body), this.upgrade as never),
       writer: String(count++),
     };
   }
@@ -875,6 +877,36 @@ describe('a dishonest device', () => {
       expect(ben.refusals).toEqual(refusals);
     },
   );
+
+  describe('cannot remove a protected field by calling it renamed', () => {
+    const guard = `if (doc.owner !== (old || {}).owner && user.name !== 'ann') throw { forbidden: 'Only Ann.' };`;
+    const later = async (ms = Date.now()) => expect.poll(() => Date.now()).toBeGreaterThan(ms + 5);
+
+    it('in a request', async () => {
+      const board = await Board.open(strategy, { '*': 'latest' }, guard);
+      const { ann, sides } = await board.card();
+      ann.edit({ owner: 'ann' });
+      await later();
+      const path = `${board.name}/${ann.entry.id}`;
+      const moved = encodeURIComponent(JSON.stringify([{ from: ['owner'], to: 'note', rename: true }]));
+      const changed = { ...(await json('ben', 'GET', path)), note: 'of Ben' };
+      expect(await json('ben', 'PUT', `${path}?moved_fields=${moved}`, changed)).toMatchObject({ ok: true });
+      await ann.push();
+      expect(valuesOf(await sides(), 'owner')).toEqual(['', 'ann']);
+    });
+
+    it('in a first revision', async () => {
+      const board = await Board.open(strategy, { '*': 'latest' }, guard);
+      const [ann, ben] = [new Phone(board, 'a', 'ann'), new Phone(board, 'a', 'ben')];
+      ben.upgrade = ({ owner, ...rest }) => ({ ...rest, note: owner ?? rest.note });
+      ann.create({ owner: 'ann' });
+      await later();
+      // Without the write that has no time, `latest` would choose the removal.
+      await ben.create({ note: 'of Ben' }).push(forging(({ members }) => members.owner.heads.pop()));
+      await ann.push();
+      expect(valuesOf((await ann.pull()).sides, 'owner')).toEqual(['', 'ann']);
+    });
+  });
 
   it('cannot replace the write of another side by claiming to have seen it', async () => {
     const board = await Board.open(strategy, fields);

@@ -17,7 +17,7 @@ import {
   findRemoteDocuments,
   listRemoteDocuments,
 } from './documents/document-lists.ts';
-import { DocumentUpgrader } from './documents/document-upgrader.ts';
+import { DocumentUpgrader, textsOrThrow } from './documents/document-upgrader.ts';
 import { backOffAfterConflict, type DocumentWriteQueue } from './documents/document-write-queue.ts';
 import type { PatchSender } from './documents/patch-sender.ts';
 import type { PreviousWrites } from './documents/previous-writes.ts';
@@ -224,24 +224,24 @@ export class DatabaseClient<Body extends object> {
       ),
     );
     const { calls, upgrader } = this.#target;
-    let call = options;
+    let [call, query] = [options, {}];
     if (upgrader) {
       const left = calls.startDeadline(options, rows.join().length / uploadBytesPerMs);
-      const texts = await upgrader.storedTextsOf(
+      const stored = await upgrader.storedWritesOf(
         rows.map((row) => (typeof row === 'string' ? row : 'null')),
         left,
       );
-      rows = await Promise.all(
-        rows.map((row, at) =>
-          typeof row === 'string' ? texts[at]!.catch((error) => toFailedBulkWriteOutcome(documents[at], error)) : row,
-        ),
-      );
-      call = { ...options, ...left() };
+      rows = rows.map((row, at) => {
+        const text = stored.texts[at]!;
+        if (typeof row !== 'string') return row;
+        return text.status === 'fulfilled' ? text.value : toFailedBulkWriteOutcome(documents[at], text.reason);
+      });
+      [call, query] = [{ ...options, ...left() }, stored.query];
     }
     // A key counts with the index of each row. A bad row keeps its index, so that a repeat may bring it corrected.
     const isSent = (row: unknown) => typeof row === 'string' || options.idempotencyKey !== undefined;
     const body = `{"docs":[${rows.filter(isSent).map((row) => (typeof row === 'string' ? row : 'null'))}]}`;
-    const request = { path: '/_bulk_docs', query: { bad_rows_alone: true }, body };
+    const request = { path: '/_bulk_docs', query: { ...query, bad_rows_alone: true }, body };
     const answers = (await this.#write<BulkOutcome[]>(request, call)).values();
     return rows.map((row) => {
       const answer = isSent(row) && answers.next().value;
@@ -430,7 +430,9 @@ export class DatabaseClient<Body extends object> {
     checkCallOptions(options, writeCallOptionNames);
     if ('merged' in choice) await this.#toCheckedJson(choice.merged);
     const body = { ...choice, sides: sides.map(({ rev }) => rev) };
-    return this.#write({ path: `/_conflicts/${documentUrlPath(id)}`, body }, options);
+    const chosen = 'merged' in choice ? choice.merged : sides.find(({ rev }) => rev === choice.keep)?.document;
+    const query = { ...(chosen && this.#target.upgrader?.queryOfWhole(chosen)) };
+    return this.#write({ path: `/_conflicts/${documentUrlPath(id)}`, query, body }, options);
   }
 
   /**
@@ -597,17 +599,20 @@ export class DatabaseClient<Body extends object> {
   /** As {@link #toCheckedJson}, without the changes of the option `upgrade`. */
   async #toStoredJson(document: object, left: () => Call): Promise<string> {
     const text = await this.#toCheckedJson(document);
-    return (await this.#target.upgrader?.storedTextsOf([text], left))?.[0] ?? text;
+    const stored = await this.#target.upgrader?.storedWritesOf([text], left);
+    return stored ? textsOrThrow(stored)[0]! : text;
   }
 
-  async #writeOne(request: ClientLibraryRequest, document: Named, given: WriteOptions): Promise<Written> {
+  async #writeOne(target: ClientLibraryRequest, document: Named, given: WriteOptions): Promise<Written> {
     checkCallOptions(given, writeCallOptionNames);
     const { _id, _rev } = document;
     const { calls, database, batcher, previousWrites, upgrader } = this.#target;
-    let [body, options] = [await this.#toCheckedJson(document), given];
-    if (upgrader && _rev) {
+    let [body, options, request] = [await this.#toCheckedJson(document), given, target];
+    if (upgrader) {
       const timeLeft = calls.startDeadline(given, body.length / uploadBytesPerMs);
-      body = await (await upgrader.storedTextsOf([body], timeLeft))[0]!;
+      const stored = await upgrader.storedWritesOf([body], timeLeft);
+      body = textsOrThrow(stored)[0]!;
+      if (stored.query.moved_fields) request = { ...target, query: stored.query };
       options = { ...given, ...timeLeft() };
     }
     const writeAlone = (alone: ClientLibraryRequest, call: WriteOptions) =>
@@ -617,8 +622,8 @@ export class DatabaseClient<Body extends object> {
             this.#write(alone, key ? { ...call, idempotencyKey: key } : call),
           );
     if (!calls.mayBatch(database, 'write')) return writeAlone({ ...request, body }, options);
-    // A multi-leader node fails the whole request while it cannot find the `_rev` of one row.
-    const isRow = isPlain(document) && (_rev === undefined || calls.session.isSingleLeader(database));
+    // A multi-leader node fails the whole request while it cannot find the `_rev` of one row. A row has no parameters.
+    const isRow = isPlain(document) && !request.query && (_rev === undefined || calls.session.isSingleLeader(database));
     const batched = await batcher.write(database, _id, isRow ? body : undefined, options);
     const { firstSentAtMs, left, login, response, row } = batched;
     const mayHaveArrived = batched.mayHaveArrived || row?.error === 'write_outcome_unknown';

@@ -78,6 +78,8 @@ export interface App<Templates extends Definitions = Definitions, Databases exte
   readonly databases?: Databases;
   /** Gives each user a private database. */
   readonly perUser?: AnyDefinition;
+  /** The nodes' `--per-user-prefix`, by which devices and clients know these databases. Default `userdb-`. A push only checks it. */
+  readonly perUserPrefix?: string;
 }
 
 /**

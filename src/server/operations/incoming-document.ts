@@ -159,7 +159,7 @@ export function buildDocumentEdit(
   const contents = attachments.map(dropRevpos);
   const idempotencyKey = idempotencyKeyOf(caller, row?.index);
   const requestKey = row?.requestKey;
-  const { firstAttemptMs, principal: author } = caller;
+  const { firstAttemptMs, movedFields: moved, principal: author } = caller;
   return {
     id,
     base,
@@ -170,6 +170,7 @@ export function buildDocumentEdit(
     idempotencyKey,
     requestKey,
     firstAttemptMs,
+    moved,
     author,
   };
 }

@@ -4,6 +4,7 @@
  */
 
 import { OptionsError, parseCorsOrigin } from '../../core/config/config.ts';
+import { perUserSettingDefinitions } from '../../core/config/per-user-settings.ts';
 import { isJsonObject, type JsonObject } from '../../core/document/json/json-values.ts';
 import { TercetError } from '../../core/errors/errors.ts';
 import { formatUnknownNameMessage } from '../../core/errors/nearest-name.ts';
@@ -47,12 +48,24 @@ export interface AppSpec {
   readonly versionMin: number;
   readonly signUp: boolean | undefined;
   readonly origins: readonly string[] | undefined;
+  /** The prefix by which the app knows the users' databases. Undefined if nothing depends on it. */
+  readonly perUserPrefix: string | undefined;
   /** With that of the users' databases. */
   readonly templates: readonly TemplateSpec[];
   readonly databases: readonly DatabaseSpec[];
 }
 
-const appNames = ['name', 'version', 'versionMin', 'signUp', 'origins', 'templates', 'databases', 'perUser'];
+const appNames = [
+  'name',
+  'version',
+  'versionMin',
+  'signUp',
+  'origins',
+  'templates',
+  'databases',
+  'perUser',
+  'perUserPrefix',
+];
 const contentNames = ['strategy', 'fields', 'indexes', 'views', 'validate', 'upgrade', 'bytesMax'];
 const settingNames = [...ackParameterNames, ...leaderlessParameterNames].map((name) =>
   name.replace(/_(.)/g, (_, letter: string) => letter.toUpperCase()),
@@ -74,7 +87,15 @@ export function parseAppSpec(exported: unknown, modules: readonly string[]): App
   const ofUsers = perUser === undefined ? [] : [within('perUser', () => parsePerUser(perUser, modules))];
   const templates = [...each('templates', parseTemplate), ...ofUsers];
   const origins = textsIn(app, 'origins')?.map(originOf);
-  return { name, version, versionMin, signUp, origins, templates, databases: each('databases', parseDatabase) };
+  const [perUserPrefix, databases] = [perUserPrefixOf(app), each('databases', parseDatabase)];
+  return { name, version, versionMin, signUp, origins, perUserPrefix, templates, databases };
+}
+
+function perUserPrefixOf({ perUser, perUserPrefix }: JsonObject): string | undefined {
+  if (typeof perUserPrefix === 'string') return perUserPrefix;
+  if (perUserPrefix !== undefined) throw new OptionsError('perUserPrefix must be a text.');
+  const hasUpgrade = isJsonObject(perUser) && perUser.upgrade !== undefined;
+  return hasUpgrade ? perUserSettingDefinitions.database_prefix.defaultValue : undefined;
 }
 
 function originOf(text: string): string {

@@ -34,6 +34,7 @@ export async function planClusterSettings({ isForced, node }: PushContext, app: 
     throw new OptionsError(
       `The file is of version ${version}, and the cluster has retired all of ${name} below ${oldest}. Only --force goes back.`,
     );
+  if (app.perUserPrefix !== undefined) await requirePerUserPrefix(node, app.perUserPrefix);
   const ofUsers = app.templates.find((template) => template.name === perUserDatabaseTemplateName);
   const first = [
     ...(origins === undefined ? [] : planOrigins(node, sections, origins)),
@@ -53,6 +54,15 @@ export async function planClusterSettings({ isForced, node }: PushContext, app: 
     ]),
   ];
   return { first, last };
+}
+
+/** A push never changes the prefix, because all users would get new databases. */
+async function requirePerUserPrefix(node: RunningNodeClient, known: string): Promise<void> {
+  const prefix = await requestJsonWithRetry<string>(node, 'GET', `${configPath}/couch_peruser/database_prefix`);
+  if (prefix !== known)
+    throw new OptionsError(
+      `The users' databases begin with "${prefix}", and the app looks for "${known}". Add perUserPrefix: '${prefix}' to the file, or they get no upgrade.`,
+    );
 }
 
 function planOrigins(node: RunningNodeClient, sections: Sections, origins: readonly string[]): PlanEntry[] {

@@ -1,13 +1,17 @@
 /**
  * Version 2 of an app renames `name` to `title`, and makes `count` a counter. Meanwhile the old app writes a name and takes 3 of 10 offline,
  * and sends that before or after its update. The new app ticks the item and takes 2. All edits must stay, without a conflict.
+ * The old app also names an item that a client of version 2 has created, and the client writes its title later. That title must show.
  */
 
+import { connect, TercetError } from '../../../src/sdk/client/client.ts';
 import { type DeviceDatabase, memoryStorage } from '../../../src/sdk/device/device.ts';
+import { orError } from '../edits.ts';
 import { drawReplication, withFields } from '../layout.ts';
 import { Operator } from '../operator.ts';
 import { deviceVisitsTo, withOwnDatabase } from '../own-database.ts';
 import type { Step } from '../steps.ts';
+import { credentialsOf } from '../world.ts';
 
 const upgrade = <Item extends object>({ name, ...item }: Item & { name?: string; title?: string }) =>
   ({ ...item, title: name ?? item.title }) as Item;
@@ -30,10 +34,22 @@ export const step: Step = {
     await withOwnDatabase(world, name, async () => {
       await world.insist('admin', `PUT /${name}`, { replication: { ...drawn, fields } }, 412);
       await operator.untilCalm();
+      const options = { credentials: credentialsOf('admin'), fetch: world.fetchOf('admin') };
+      const client = connect(world.cluster.balancers(random), options).database<object>(name, { upgrade });
+      const writeTitle = async (title: string) => {
+        await world.eventually('the cluster recovers', async () => {
+          const result = await orError(client.update('tea', () => ({ title })));
+          return result instanceof TercetError ? `${name}: ${result}` : undefined;
+        });
+        await operator.untilCalm();
+      };
+      await writeTitle('tea');
       await visitOld(ben, (list) => list.put(eggs));
+      await visitOld(ben, (list) => list.patch('tea', { set: { name: 'black tea' } }), false);
       await visitOld(ben, edit({ name: 'brown eggs' }, -3), false);
       await world.insist('admin', `PUT /${name}/_replication`, { fields: { ...fields, count: 'counter' } });
       await operator.untilCalm();
+      await writeTitle('green tea');
       await visitNew(anna);
       await visitNew(anna, edit({ done: true }, -2), false);
       const syncs = [() => visitNew(anna), () => random.pick([visitOld, visitNew])(ben)];
@@ -44,6 +60,11 @@ export const step: Step = {
         const shown = String([title, done, count, ..._conflicts]);
         world.say(`${name} has ${shown}`);
         return shown === 'brown eggs,true,5' ? undefined : `${name} has ${shown}, but should have brown eggs,true,5`;
+      });
+      await world.eventually('fields merge by their rules', async () => {
+        const { json } = await world.insist('admin', `GET /${name}/tea?open_revs=all`);
+        const titles = json.flatMap(({ ok }: { ok: object }) => upgrade<{ title?: string }>(ok).title ?? []);
+        return titles.includes('green tea') ? undefined : `${name} has the titles ${titles}, but no green tea`;
       });
     });
   },

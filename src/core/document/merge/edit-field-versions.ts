@@ -22,13 +22,14 @@ import {
   type VersionedField,
   versionedFieldNamesOf,
   versionedSubfieldOf,
+  withMemberVectors,
   writeIdOfRevision,
 } from './field-versions.ts';
 import {
-  findLinkedFields,
-  type RenamedField,
-  vectorsOfRemovedFields,
-  vectorsOfRenamedField,
+  linksOfAuthor,
+  type MovedFieldOptions,
+  withMovesOfUpgrade,
+  withRemovalsOfOldFields,
 } from './renamed-fields.ts';
 import { type DocumentUpgrade, describeUpgrade, vectorAfterUpgrade } from './upgrade-writes.ts';
 
@@ -92,7 +93,7 @@ export interface KnownWrite {
   readonly ancestor?: RevisionId;
 }
 
-export interface FieldWriteIdOptions {
+export interface FieldWriteIdOptions extends MovedFieldOptions {
   readonly digest: DigestFunction;
   /** Without runs, all replicas make the same field versions, but remember fewer writes. */
   readonly runs?: FieldWriteIdAllocator | undefined;
@@ -108,10 +109,6 @@ export interface FieldWriteIdOptions {
   readonly isUpgrade?: boolean | undefined;
   /** Only of an upgrade. See upgrade-writes.ts. */
   readonly converted?: readonly FieldPathAndValue[] | undefined;
-  /** Only of an upgrade: it would join an old app's value with that of the new field, so the two need no conflict. */
-  readonly keepsBoth?: boolean | undefined;
-  /** The fields that the author's app has renamed. */
-  readonly renamed?: readonly RenamedField[] | undefined;
   /** Writes that the difference from the parent may not show, the oldest first. */
   readonly knownWrites?: readonly KnownWrite[] | undefined;
 }
@@ -130,12 +127,13 @@ export function computeEditFieldVersions(
   value: JsonObject,
   author: FieldWriteIdOptions,
 ): FieldVersions {
-  const { converted = [], digest, replaces, knownWrites = [], renamed = [] } = author;
+  const { converted = [], digest, replaces, knownWrites = [] } = author;
   const [treeParent] = parents;
   assert(treeParent, 'only an edit with a parent is compared');
   const { origin } = treeParent.vector;
   const replaced = replaces && writeIdOfRevision(replaces, digest);
-  const upgraded = author.isUpgrade ? describeUpgrade(treeParent, value, converted, renamed) : undefined;
+  const links = linksOfAuthor(treeParent, author);
+  const upgraded = author.isUpgrade ? describeUpgrade(treeParent, value, converted, links) : undefined;
   const context = { ...author, writeId: writeIdOfRevision(revision, digest), replaced, upgraded, writes: 0 };
   const fields = subfieldVectorsAfterEdit(parents, value, '', context);
   const sources = parents.map(({ vector }) => vector);
@@ -147,22 +145,10 @@ export function computeEditFieldVersions(
     writeId: writeIdOfRevision(ancestor, digest),
   }));
   const edit = { ...treeParent, value, vector: withWrites({ ...treeParent, value, vector }, writes) };
-  if (!upgraded) {
-    const all = [...findLinkedFields(edit, digest), ...renamed];
-    const removals = all.flatMap((each) => vectorsOfRenamedField(each, parents, edit, context.writeId, digest));
-    return { ...withMembers(edit.vector, removals), origin };
-  }
-  const moves = renamed.flatMap((each) => vectorsOfRenamedField(each, parents, edit, undefined, digest));
-  const moved = { ...edit, vector: withMembers(edit.vector, moves) };
-  const removed = author.keepsBoth ? [] : vectorsOfRemovedFields(moved, context.writeId, digest);
-  return { ...withMembers(moved.vector, removed), origin };
-}
-
-function withMembers(
-  vector: FieldVersionVector,
-  members: readonly (readonly [name: string, FieldVersionVector])[],
-): FieldVersionVector {
-  return members.length > 0 ? { ...vector, members: { ...vector.members, ...Object.fromEntries(members) } } : vector;
+  const linked = upgraded
+    ? withMovesOfUpgrade(treeParent, edit, links, digest)
+    : withRemovalsOfOldFields(parents, edit, links, context);
+  return { ...linked.vector, origin };
 }
 
 interface WriteAtPath {
@@ -183,7 +169,7 @@ function withWrites(object: VersionedField, writes: readonly WriteAtPath[]): Fie
     ([name, inner]) =>
       [name, inner.reduce(withLastWrite, withWrites(versionedSubfieldOf(object, name), inner))] as const,
   );
-  return withMembers(object.vector, written);
+  return withMemberVectors(object.vector, written);
 }
 
 function withLastWrite(vector: FieldVersionVector, { writeId }: WriteAtPath): FieldVersionVector {

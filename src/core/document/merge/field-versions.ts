@@ -189,6 +189,13 @@ export function versionedFieldNamesOf(objects: readonly Pick<VersionedField, 've
   return names;
 }
 
+export function withMemberVectors(
+  vector: FieldVersionVector,
+  members: readonly (readonly [name: string, FieldVersionVector])[],
+): FieldVersionVector {
+  return members.length > 0 ? { ...vector, members: { ...vector.members, ...Object.fromEntries(members) } } : vector;
+}
+
 function implicitVector(born: FieldWriteId | undefined, value: unknown): FieldVersionVector {
   if (born === undefined) return emptyVersionVector;
   if (value === undefined) return { heads: [], past: [born] };

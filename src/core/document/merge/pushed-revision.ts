@@ -215,10 +215,10 @@ function reviewFieldVersions(
   const isComparable = bases[0] !== undefined && bases[0].vector.origin === own.vector.origin;
   const detourResults = new Map(pushed.detourResults.map(([path, result]) => [JSON.stringify(path), result]));
   const detours: Detour[] = [];
-  const linked = new Map(findLinkedFields(own, history.digest).map(({ from, to }) => [from, to]));
+  const linked = new Map(findLinkedFields(own, history.digest).map(({ from, to }) => [JSON.stringify(from), to]));
   const judge = (detour: Detour) => {
     // A value that fits the old name of a renamed field stands under the new one.
-    const to = detour.source === 'made_up' && detour.path.length === 1 && linked.get(detour.path[0]!);
+    const to = detour.source === 'made_up' && linked.get(JSON.stringify(detour.path));
     const value = to ? (ownFieldIfJsonObject(own.value, to) ?? ownFieldIfJsonObject(bases[0]?.value, to)) : undefined;
     detours.push({ ...detour, value: value ?? detour.value });
     return detourResults.get(JSON.stringify(detour.path)) ?? 'allowed';

@@ -5,6 +5,7 @@
 
 import type { RevisionId } from '../graph/revision.ts';
 import { findRevisionGraphNode, revisionGraphNodeOf } from '../graph/revision-graph.ts';
+import { fieldVersionsOfCreation } from './creation-links.ts';
 import { countsOf, encodeTombstoneVersions } from './deleted-counts.ts';
 import { withDeletionFacts } from './deletions.ts';
 import type { FieldWriteIdAllocator, FieldWriteIdOptions } from './edit-field-versions.ts';
@@ -41,6 +42,10 @@ export function fieldVersionsForLocalEdit(
 ): string | undefined {
   const { graph, rules } = history;
   const { deleted, parents: ids } = revisionGraphNodeOf(graph, revision);
+  if (ids.length === 0) {
+    const content = deleted ? undefined : history.contentOf(revision);
+    return content && fieldVersionsOfCreation(revision, content, author.moved ?? [], author.digest);
+  }
   const parents = ids.map((parent) => {
     // A device lacks the ancestors that a node could trace. Under rules, both must give an edit the same origin.
     const isTraced = !rules || readStoredFieldVersions(history, parent);
@@ -50,7 +55,7 @@ export function fieldVersionsForLocalEdit(
   const [first, ...others] = parents;
   const own = first && withInitialFieldVersions(history, revision);
   if (!own) return undefined;
-  const edit = deriveFromParents([first, ...others], [revision, own], author);
+  const edit = deriveFromParents([first, ...others], [revision, own], author.moved ? { ...author, rules } : author);
   const vector = rules ? ruledLocalEdit(history, [revision, edit], parents, author) : edit.vector;
   if (!deleted) return encodeFieldVersions(vector);
   const tallied = parents.flatMap((parent, at) =>

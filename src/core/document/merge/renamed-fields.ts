@@ -11,10 +11,12 @@
  * A moved write has an id of its own. With the real id, a revision that has seen the write and lacks the new name would remove that.
  *
  * A writer without the upgrade, such as a node, learns of the rename from a *link*: a hash of the new name in the past of the old one.
- * Any other field that an upgrade removes is linked to the fields that it fills, without times. So their concurrent edits conflict.
+ * An old field whose value moves in any other way is linked to the fields that it fills, without times. So their concurrent edits conflict.
  */
 
 import type { DigestFunction } from '../graph/revision.ts';
+import { isJsonObject } from '../json/json-values.ts';
+import { documentRuleScope, type FieldRules } from './field-rules.ts';
 import {
   digestOfString,
   type FieldVersionVector,
@@ -26,16 +28,33 @@ import {
   type VersionedField,
   versionedFieldNamesOf,
   versionedSubfieldOf,
+  withMemberVectors,
 } from './field-versions.ts';
 import { isUnverifiedWrite } from './unverified-writes.ts';
 import type { WriteTimes } from './write-times.ts';
 
-/** Both are fields of the document itself. */
-export interface RenamedField {
-  readonly from: string;
+type Path = readonly string[];
+
+/** A field of an old shape. An upgrade makes `to` from its value, so that value would hide the one that is stored there. */
+export interface MovedField {
+  readonly from: Path;
+  /** A field of the document itself. */
   readonly to: string;
-  /** The rule of the new name is `latest`. Otherwise times must decide nothing under the old name either. */
+  /** Any value of `from` becomes that of `to`, and nothing else depends on it. */
+  readonly isRename: boolean;
+}
+
+export interface FieldLink extends MovedField {
+  /** Only of a rename: the rule of the new name is `latest`. Otherwise times must decide nothing under the old name either. */
   readonly isTimed: boolean;
+}
+
+/** What the author of an edit knows of an app's upgrade. */
+export interface MovedFieldOptions {
+  readonly moved?: readonly MovedField[] | undefined;
+  readonly rules?: FieldRules | undefined;
+  /** A validation function has judged only the edit's difference. A false rename must not defeat the writes of a protected field. */
+  readonly isValidated?: boolean | undefined;
 }
 
 /** Part of the stored format. A link has the form of a moved write, which all releases pass on, and a generation that no truncation drops. */
@@ -43,12 +62,12 @@ const linkPrefix = '999999999-';
 /** Links share the past of a field with its writes. */
 const linksMax = 16;
 
-const isLink = (writeId: FieldWriteId) => writeId.startsWith(linkPrefix);
+export const isLink = (writeId: FieldWriteId) => writeId.startsWith(linkPrefix);
 const linkTo = (name: string, isTimed: boolean, digest: DigestFunction) =>
   asMovedWrite(linkPrefix + digestOfString(name, digest).slice(0, 10), isTimed);
 
 /** Part of the stored format: `_` takes the place of one digit, or of two for a write that gets no time. */
-function asMovedWrite(writeId: FieldWriteId, isTimed: boolean): FieldWriteId {
+export function asMovedWrite(writeId: FieldWriteId, isTimed: boolean): FieldWriteId {
   return splitFieldWriteId(writeId)[0].replace(isTimed ? /-./ : /-../, isTimed ? '-_' : '-__');
 }
 
@@ -67,62 +86,121 @@ export function realWritesOf(vector: FieldVersionVector, heads = vector.heads): 
     );
 }
 
-/** The renames that a revision's links tell of. Of two links between the same names, the one without times comes last. */
-export function findLinkedFields(revision: VersionedField, digest: DigestFunction): RenamedField[] {
-  const linked = Object.entries(revision.vector.members ?? {}).filter(([, { past }]) => past.some(isLink));
+const fieldAt = (revision: VersionedField, path: Path) => path.reduce(versionedSubfieldOf, revision);
+
+/** A merge looks only into objects that both sides have. So the first missing object stands for the fields inside it. */
+function reachablePathOf(revision: VersionedField, path: Path): Path {
+  const end = path.findIndex((_, at) => !isJsonObject(fieldAt(revision, path.slice(0, at + 1)).value));
+  return end < 0 ? path : path.slice(0, end + 1);
+}
+
+function withVectorAt(field: VersionedField, [name, ...below]: Path, vector: FieldVersionVector): VersionedField {
+  if (name === undefined) return { ...field, vector };
+  const inner = withVectorAt(versionedSubfieldOf(field, name), below, vector);
+  return { ...field, vector: withMemberVectors(field.vector, [[name, inner.vector]]) };
+}
+
+/** A counter or a set is not one value, so it is never renamed. */
+export function linksOfAuthor(
+  parent: VersionedField,
+  { isValidated, moved = [], rules }: MovedFieldOptions,
+): FieldLink[] {
+  const ruleOf = (name: string) => documentRuleScope(rules).inside(name).rule;
+  const isOneValue = (name: string) => !['counter', 'set'].includes(ruleOf(name));
+  return moved.map(({ from, isRename: isClaimed, to }) => {
+    const isTrusted = isClaimed && (!isValidated || fieldAt(parent, from).value !== undefined);
+    const isRename = isTrusted && from.length === 1 && [...from, to].every(isOneValue);
+    return { from, to, isRename, isTimed: isRename && ruleOf(to) === 'latest' };
+  });
+}
+
+/** The links that a revision's vectors have. Of two links between the same names, the one without times comes last. */
+export function findLinkedFields(revision: VersionedField, digest: DigestFunction): FieldLink[] {
+  const linked = listLinkedVectors(revision.vector, []);
   if (linked.length === 0) return [];
   return [true, false].flatMap((isTimed) => {
     const names = new Map(Array.from(versionedFieldNamesOf([revision]), (to) => [linkTo(to, isTimed, digest), to]));
     return linked.flatMap(([from, { past }]) =>
-      past.filter((each) => names.has(each)).map((link) => ({ from, isTimed, to: names.get(link)! })),
+      past
+        .filter((each) => names.has(each))
+        .map((link) => ({ from, isRename: isTimed, isTimed, to: names.get(link)! })),
     );
   });
 }
 
-/** The vectors of the fields that an upgrade has removed, with links to those that it has filled. Renamed fields have no write of it. */
-export function vectorsOfRemovedFields(upgrade: VersionedField, writeId: FieldWriteId, digest: DigestFunction) {
-  const written = Array.from(versionedFieldNamesOf([upgrade]), (name) => ({
-    name,
-    ...versionedSubfieldOf(upgrade, name),
-  })).filter(({ vector }) => vector.heads.some((head) => head.startsWith(writeId)));
-  const filled = written.filter(({ value }) => value !== undefined).slice(0, linksMax);
-  const links = filled.map(({ name }) => linkTo(name, false, digest));
-  return written
-    .filter(({ value }) => value === undefined)
-    .map(
-      ({ name, vector }) => [name, { ...vector, past: truncateFieldWriteHistory([...links, ...vector.past]) }] as const,
-    );
+function listLinkedVectors({ members = {} }: FieldVersionVector, path: Path): [Path, FieldVersionVector][] {
+  return Object.entries(members).flatMap(([name, vector]) => {
+    const inner = vector.members ? listLinkedVectors(vector, [...path, name]) : [];
+    return vector.past.some(isLink) ? [[[...path, name], vector], ...inner] : inner;
+  });
+}
+
+/** The real writes that the parents know of an old field. */
+function pastOf(parents: readonly VersionedField[], from: Path): readonly FieldWriteId[] {
+  const seen = parents.flatMap((parent) => listVersionVectorWriteIds(fieldAt(parent, from).vector));
+  return truncateFieldWriteHistory(seen.filter((each) => !isMovedWrite(each)));
+}
+
+/** @param past of the old field, in place of its own. The links in that stay, except the former one between these names */
+function linkedPastOf(
+  { vector }: VersionedField,
+  { isTimed, to }: FieldLink,
+  past: readonly FieldWriteId[],
+  digest: DigestFunction,
+): readonly FieldWriteId[] {
+  const others = vector.past.filter((each) => isLink(each) && each !== linkTo(to, !isTimed, digest));
+  const links = [...new Set([linkTo(to, isTimed, digest), ...others])].slice(0, linksMax);
+  return truncateFieldWriteHistory([...links, ...past.filter((each) => !isLink(each))]);
 }
 
 /**
- * The vectors that the names of a renamed field get in place of those from an edit's difference.
- * @param edit the new revision with the vectors of that difference
- * @param writeId undefined for an upgrade
+ * Moves the writes of the renamed fields, and links the other old fields that the upgrade has removed.
+ * @param upgrade the new revision with the vectors of its difference
  */
-export function vectorsOfRenamedField(
-  { from, isTimed, to }: RenamedField,
+export function withMovesOfUpgrade(
+  parent: VersionedField,
+  upgrade: VersionedField,
+  links: readonly FieldLink[],
+  digest: DigestFunction,
+): VersionedField {
+  return links.reduce((revision, link) => {
+    const from = reachablePathOf(revision, link.from);
+    const [old, removed] = [fieldAt(parent, from), fieldAt(revision, from)];
+    if (old.value === undefined || removed.value !== undefined) return revision;
+    const linked = (vector: FieldVersionVector) =>
+      withVectorAt(revision, from, { ...vector, past: linkedPastOf(removed, link, vector.past, digest) });
+    if (!link.isRename || old.vector.heads.some(isUnverifiedWrite)) return linked(removed.vector);
+    const moved = {
+      heads: old.vector.heads.map((head) => asMovedWrite(head, link.isTimed)),
+      past: pastOf([parent], from),
+    };
+    return withVectorAt(linked(moved), [link.to], moved);
+  }, upgrade);
+}
+
+/**
+ * Records the removal of each old field whose new one an edit has written.
+ * @param edit the new revision with the vectors of its difference
+ * @param own the links of its author. Only a rename takes the place of a recorded link
+ */
+export function withRemovalsOfOldFields(
   parents: readonly VersionedField[],
   edit: VersionedField,
-  writeId: FieldWriteId | undefined,
-  digest: DigestFunction,
-): (readonly [name: string, FieldVersionVector])[] {
-  const old = parents.map((parent) => versionedSubfieldOf(parent, from));
-  const seen = old.flatMap(({ vector }) => listVersionVectorWriteIds(vector));
-  const past = truncateFieldWriteHistory(seen.filter((each) => !isMovedWrite(each)));
-  const others = seen.filter((each) => isLink(each) && each !== linkTo(to, !isTimed, digest));
-  const linkedPast = truncateFieldWriteHistory([linkTo(to, isTimed, digest), ...others, ...past]);
-  const moved = (heads: readonly FieldWriteId[]) => heads.map((head) => asMovedWrite(head, isTimed));
-  if (writeId === undefined) {
-    const { value, vector } = old[0]!;
-    if (value === undefined || vector.heads.some(isUnverifiedWrite)) return [];
-    const heads = moved(vector.heads);
-    return [
-      [from, { heads, past: linkedPast }],
-      [to, { heads, past }],
-    ];
-  }
-  const written = versionedSubfieldOf(edit, to).vector.heads.filter((head) => head.startsWith(writeId));
-  if (written.length === 0 || versionedSubfieldOf(edit, from).value !== undefined) return [];
-  // A validation function is asked about the real write. The moved one tells this removal from that of an old app.
-  return [[from, { heads: [...written, ...moved(written)], past: linkedPast }]];
+  own: readonly FieldLink[],
+  { digest, writeId }: { readonly digest: DigestFunction; readonly writeId: FieldWriteId },
+): VersionedField {
+  const recorded = findLinkedFields(edit, digest);
+  const all = [...own.filter(({ isRename }) => !isRename), ...recorded, ...own.filter(({ isRename }) => isRename)];
+  const links = [...new Map(all.map((link) => [JSON.stringify([link.from, link.to]), link])).values()];
+  // If an old field fills several new ones, a link without times must have the last word.
+  links.sort((a, b) => Number(b.isTimed) - Number(a.isTimed));
+  return links.reduce((revision, link) => {
+    const written = fieldAt(edit, [link.to]).vector.heads.filter((head) => head.startsWith(writeId));
+    if (written.length === 0 || fieldAt(edit, link.from).value !== undefined) return revision;
+    const from = reachablePathOf(edit, link.from);
+    // A validation function is asked about the real write. The moved one tells this removal from that of an old app.
+    const heads = [...written, ...written.map((head) => asMovedWrite(head, link.isTimed))];
+    const past = linkedPastOf(fieldAt(revision, from), link, pastOf(parents, from), digest);
+    return withVectorAt(revision, from, { heads, past });
+  }, edit);
 }

@@ -28,7 +28,7 @@ import {
   versionedFieldNamesOf,
   versionedSubfieldOf,
 } from './field-versions.ts';
-import type { RenamedField } from './renamed-fields.ts';
+import type { MovedField } from './renamed-fields.ts';
 import { isUnverifiedWrite } from './unverified-writes.ts';
 
 /** Each default repeats these writes, and none of them may be truncated. */
@@ -45,10 +45,10 @@ export function describeUpgrade(
   before: VersionedField,
   next: JsonObject,
   converted: readonly FieldPathAndValue[],
-  renamed: readonly RenamedField[],
+  moved: readonly MovedField[],
 ): DocumentUpgrade {
   const value = { ...buildDocumentFromFieldPaths(converted, before.value as JsonObject) };
-  for (const { from, to } of renamed) value[from] = value[to] = undefined;
+  for (const { from, isRename, to } of moved) if (isRename) value[from[0]!] = value[to] = undefined;
   return {
     replaced: findReplacedWrites({ ...before, value }, next),
     convertedPaths: new Set(converted.map(([path]) => path.map((name) => JSON.stringify(name)).join(''))),

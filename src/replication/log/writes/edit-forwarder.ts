@@ -230,10 +230,10 @@ export class DocumentEditForwarder {
 
 /**
  * Design documents need more rights than a writer has. Contents of attachments are logged before the write that names them. A
- * frame has no field for the sides of a conflict.
+ * frame has no field for the sides of a conflict, or for moved fields.
  */
-function isPlainEdit({ attachments, id, sides }: DocumentEdit): boolean {
-  return attachments.length === 0 && sides === undefined && !id.startsWith('_');
+function isPlainEdit({ attachments, id, moved, sides }: DocumentEdit): boolean {
+  return attachments.length === 0 && sides === undefined && moved === undefined && !id.startsWith('_');
 }
 
 function parseRequest(bytes: Uint8Array): ForwardedEditsRequest {

@@ -5,21 +5,40 @@
  *     stored {name: milk}   ─►   read {title: milk, aisle: none}   ─►   put {…, done: true}   ─►   stored {name: milk, done: true}
  *
  * The law: a document reads back as it would if the program had stored it whole.
+ *
+ * A write also names the old fields from which the upgrade makes the changed ones. Otherwise an old app's concurrent value would hide its own.
  */
 
-import { canonicalStoredJson } from '../../../core/document/json/canonical-json.ts';
 import { formatFieldPath, splitFieldPath } from '../../../core/document/json/field-paths.ts';
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../../../core/document/json/json-values.ts';
 import { documentRuleScope, ruleScopeAtPath } from '../../../core/document/merge/field-rules.ts';
+import type { MovedField } from '../../../core/document/merge/renamed-fields.ts';
 import { invalidCallError } from '../client-errors.ts';
 import type { CouchQuery } from '../live/live-query.ts';
 import type { Call, Settings } from '../types/client-types.ts';
+import { differingNames, isSameValue } from './document-differences.ts';
 import type { DatabaseNameAndCallExecutor } from './document-lists.ts';
+import { findMovedFields } from './moved-fields.ts';
 import { runUpgrade, unstableUpgradeError } from './upgrade-function.ts';
 
 type Upgrade = (document: never) => unknown;
 
-const currentRevisionsMax = 1_000;
+/** What a request sends for its documents. */
+export interface StoredWrites {
+  /** The JSON to store for each document, or the error for which it cannot be written. */
+  readonly texts: readonly PromiseSettledResult<string>[];
+  readonly query: { readonly moved_fields?: string };
+}
+
+interface StoredWrite {
+  readonly text: string;
+  /** Undefined for a deletion, a design document and a local one. */
+  readonly moved?: readonly MovedField[];
+  /** Those of `moved` whose new field the write changes. */
+  readonly written?: readonly MovedField[];
+}
+
+const rememberedLengthMax = 1_000_000;
 
 /** Deletions, design documents and local documents stay as they are. */
 export function applyUpgrade<Document>(document: Document, upgrade: Upgrade | undefined): Document {
@@ -31,8 +50,9 @@ export class DocumentUpgrader {
   readonly #upgrade: Upgrade;
   readonly #stableFields: readonly string[] | undefined;
   #hasWarned = false;
-  /** Revisions that have today's shape. A write that replaces one of them needs no read. */
-  readonly #current = new Set<string>();
+  /** The stored JSON of the revisions that were read last. A write that replaces one of them needs no read. */
+  readonly #remembered = new Map<string, string>();
+  #rememberedLength = 0;
 
   constructor(target: DatabaseNameAndCallExecutor, upgrade: Upgrade, stableFields?: readonly string[]) {
     this.#target = target;
@@ -49,11 +69,14 @@ export class DocumentUpgrader {
     // CouchDB's `open_revs` gives a list.
     if (Array.isArray(stored)) return stored.map((row) => (row.ok ? { ok: this.upgrade(row.ok) } : row)) as Document;
     if (!isUpgradable(stored)) return stored;
-    if (this.#current.size === currentRevisionsMax) this.#current.clear();
-    const before = this.#copyOf(stored);
-    const document = this.upgrade(stored);
-    if (isSame(before, this.#copyOf(document))) this.#current.add(revisionKeyOf(before));
-    return document;
+    if (this.#rememberedLength > rememberedLengthMax) {
+      this.#remembered.clear();
+      this.#rememberedLength = 0;
+    }
+    const text = this.#target.calls.stringify(stored);
+    this.#remembered.set(revisionKeyOf(stored), text);
+    this.#rememberedLength += text.length;
+    return this.upgrade(stored);
   }
 
   /** @throws RequestError 400 `not_upgraded` */
@@ -80,32 +103,67 @@ export class DocumentUpgrader {
     this.#hasWarned = true;
   }
 
-  /**
-   * Reads the revisions that these writes replace, and gives the JSON to store for each. A write that has no such revision stays as it is.
-   * Each promise may reject with RequestError 400 `not_upgraded`.
-   */
-  async storedTextsOf(texts: readonly string[], left: () => Call): Promise<Promise<string>[]> {
+  /** Reads the revisions that these writes replace. A write that has no such revision stays as it is. */
+  async storedWritesOf(texts: readonly string[], left: () => Call): Promise<StoredWrites> {
+    const documents = texts.map((text) => this.#target.calls.parse<JsonObject>(text));
+    const bases = await this.#readBases(
+      documents.filter((each) => isUpgradable(each) && each._rev),
+      left,
+    );
+    const outcomes = await Promise.allSettled(
+      documents.map((next, at): StoredWrite | Promise<StoredWrite> => {
+        const text = texts[at]!;
+        return isUpgradable(next) ? this.#storedWriteOf(bases.get(revisionKeyOf(next)), [next, text], left) : { text };
+      }),
+    );
+    return {
+      texts: outcomes.map((each) => (each.status === 'fulfilled' ? { ...each, value: each.value.text } : each)),
+      query: queryOf(outcomes.flatMap((each) => (each.status === 'fulfilled' ? each.value : []))),
+    };
+  }
+
+  /** For a write that stores this document whole. */
+  queryOfWhole(document: object): StoredWrites['query'] {
+    const moved = this.#movedFieldsOf(document as JsonObject);
+    return queryOf([{ moved, written: moved }]);
+  }
+
+  async #readBases(documents: readonly JsonObject[], left: () => Call): Promise<ReadonlyMap<string, JsonObject>> {
     const { calls, database } = this.#target;
-    const documents = texts.map((text) => calls.parse<JsonObject>(text));
+    const known = documents.flatMap((each) => this.#remembered.get(revisionKeyOf(each)) ?? []);
+    const bases = known.map((text) => calls.parse<JsonObject>(text));
     const docs = documents
-      .filter((each) => isUpgradable(each) && each._rev && !this.#current.has(revisionKeyOf(each)))
+      .filter((each) => !this.#remembered.has(revisionKeyOf(each)))
       .map(({ _id, _rev }) => ({ id: _id, rev: _rev }));
     type Answer = { results: { docs: { ok?: JsonObject }[] }[] };
     const answer =
       docs.length > 0
         ? await calls.json<Answer>({ ...left(), database, path: '/_bulk_get', body: { docs } })
         : undefined;
-    const found = answer?.results.flatMap((result) => result.docs.map(({ ok }) => ok).filter(isUpgradable));
-    const bases = new Map(found?.map((base) => [revisionKeyOf(base), base]));
-    return documents.map(async (next, at) => {
-      const base = isUpgradable(next) && bases.get(revisionKeyOf(next));
-      return base ? calls.stringify(await this.#storedFormOf(base, next, left)) : texts[at]!;
-    });
+    const found = answer?.results.flatMap((result) => result.docs.map(({ ok }) => ok).filter(isUpgradable)) ?? [];
+    return new Map([...bases, ...found].map((base) => [revisionKeyOf(base), base]));
+  }
+
+  async #storedWriteOf(
+    base: JsonObject | undefined,
+    [next, text]: readonly [JsonObject, string],
+    left: () => Call,
+  ): Promise<StoredWrite> {
+    const moved = this.#movedFieldsOf(base ?? next);
+    if (base === undefined) return { text, moved, written: moved };
+    const isCurrent = isSameValue(base, this.#upgradedCopyOf(base));
+    const form = isCurrent ? next : await this.#storedFormOf(base, next, left);
+    const written = moved.filter(({ to }) => !isSameValue(base[to], form[to]));
+    return { text: isCurrent ? text : this.#target.calls.stringify(form), moved, written };
+  }
+
+  #movedFieldsOf(document: JsonObject): MovedField[] {
+    return findMovedFields(document, this.#upgrade as never, (each) => this.#copyOf(each));
   }
 
   async #storedFormOf(base: JsonObject, next: JsonObject, left: () => Call): Promise<JsonObject> {
     const [seen, wanted] = [this.#upgradedCopyOf(base), this.#upgradedCopyOf(next)];
-    if (!isSame(seen, this.#upgradedCopyOf(seen))) throw unstableUpgradeError(base._id);
+    if (!isSameValue(seen, this.#upgradedCopyOf(seen))) throw unstableUpgradeError(base._id);
     await this.#refuseMovedCounts([...changedCountPaths(base, seen, next)], left);
     const errorsOf = (form: JsonObject) => {
       try {
@@ -148,23 +206,36 @@ export class DocumentUpgrader {
   }
 }
 
+/** @throws the error of the first document that cannot be written */
+export function textsOrThrow({ texts }: StoredWrites): string[] {
+  return texts.map((text) => {
+    if (text.status === 'rejected') throw text.reason;
+    return text.value;
+  });
+}
+
+/** The parameter holds for all documents of a request. So a field counts as renamed only if the upgrade renames it in each of them. */
+function queryOf(writes: readonly Omit<StoredWrite, 'text'>[]): StoredWrites['query'] {
+  const keyOf = ({ from, to }: MovedField) => JSON.stringify([from, to]);
+  const written = new Map(writes.flatMap((write) => write.written ?? []).map((field) => [keyOf(field), field]));
+  if (written.size === 0) return {};
+  const renamed = writes.flatMap(({ moved }) =>
+    moved ? new Set(moved.filter(({ isRename }) => isRename).map(keyOf)) : [],
+  );
+  const fields = Array.from(written, ([key, { from, to }]) => ({
+    from,
+    to,
+    rename: renamed.every((each) => each.has(key)),
+  }));
+  return { moved_fields: JSON.stringify(fields) };
+}
+
 function isUpgradable(document: unknown): document is JsonObject {
   return isJsonObject(document) && !document._deleted && /^[^_]/.test(String(document._id ?? ''));
 }
 
 function revisionKeyOf({ _id, _rev }: JsonObject): string {
   return `${_rev} ${_id}`;
-}
-
-function isSame(one: unknown, other: unknown): boolean {
-  return one === undefined || other === undefined
-    ? one === other
-    : canonicalStoredJson(one) === canonicalStoredJson(other);
-}
-
-function differingNames(one: JsonObject, other: JsonObject): string[] {
-  const valuesOf = (name: string) => [ownFieldIfJsonObject(one, name), ownFieldIfJsonObject(other, name)] as const;
-  return Object.keys({ ...one, ...other }).filter((name) => !isSame(...valuesOf(name)));
 }
 
 type Shapes = [stored: unknown, seen: unknown, next: unknown];
@@ -184,11 +255,11 @@ function withChanges(...shapes: Shapes): unknown {
 /** The values that both the upgrade and the program have changed. A default of nothing moves no count. */
 function* changedCountPaths(...shapes: Shapes): Generator<readonly string[]> {
   const [stored, seen, next] = shapes;
-  if (isSame(stored, seen) || isSame(seen, next)) return;
+  if (isSameValue(stored, seen) || isSameValue(seen, next)) return;
   if (isJsonObject(seen)) {
     for (const name of Object.keys(seen))
       for (const path of changedCountPaths(...fieldsOf(shapes, name))) yield [name, ...path];
-  } else if (seen !== undefined && (stored !== undefined || !(seen === 0 || isSame(seen, [])))) yield [];
+  } else if (seen !== undefined && (stored !== undefined || !(seen === 0 || isSameValue(seen, [])))) yield [];
 }
 
 function selectedFieldsOf(selector: unknown): string[] {

@@ -12,9 +12,8 @@ export function declaredUpgradeOf<Document>(
   database: string,
 ): Upgrade<Document> | undefined {
   const template = parseSharedDatabaseName(database)?.template;
-  const definition =
-    app?.databases?.[database] ??
-    (template ? app?.templates?.[template] : database.startsWith('userdb-') ? app?.perUser : undefined);
+  const ofUser = database.startsWith(app?.perUserPrefix ?? 'userdb-') ? app?.perUser : undefined;
+  const definition = app?.databases?.[database] ?? (template ? app?.templates?.[template] : ofUser);
   return definition?.upgrade as Upgrade<Document> | undefined;
 }
 

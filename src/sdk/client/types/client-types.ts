@@ -29,6 +29,8 @@ export interface AppVersion {
   readonly templates?: Readonly<Record<string, UpgradeDefinition>> | undefined;
   readonly databases?: Readonly<Record<string, UpgradeDefinition>> | undefined;
   readonly perUser?: UpgradeDefinition | undefined;
+  /** The start of the names of the databases that `perUser` declares. Default `userdb-`. */
+  readonly perUserPrefix?: string | undefined;
 }
 
 /** The options of `connect`. */

@@ -7,7 +7,7 @@
  * thousand devices need not send the same merge.
  */
 
-import type { RevisionId } from '../../../core/document/graph/revision.ts';
+import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
 import { isLeafRevision } from '../../../core/document/graph/revision-graph.ts';
 import type { MultiParentRevision } from '../../../core/document/merge/conflict-resolution.ts';
 import { decodeFieldVersions } from '../../../core/document/merge/field-versions.ts';
@@ -43,7 +43,7 @@ export function resolveDeviceConflict(given: DeviceDocumentEntry, ofDatabase: De
   if (entry.keptApart === liveLeavesKeyOf(entry)) return entry;
   // Only a node can give tallies to field versions that were made without the rules, because it has those of their ancestors.
   const lacksTallies = ({ marks, rev }: DeviceDocumentVersion) =>
-    marks && entry.unsent?.includes(rev) && !decodeFieldVersions(marks)?.times;
+    marks && generationOf(rev) > 1 && entry.unsent?.includes(rev) && !decodeFieldVersions(marks)?.times;
   if (rules && sides.some(lacksTallies)) return entry;
   const history = deviceHistoryReaderOf(entry, parseRevisionHistory(entry.history), context);
   const tombstones = deletions

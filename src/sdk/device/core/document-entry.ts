@@ -31,6 +31,7 @@ import { descendantLeavesOf, revisionPathOf } from '../../../core/document/graph
 import type { FieldWriteIdAllocator } from '../../../core/document/merge/edit-field-versions.ts';
 import { wasMadeUnderFieldRules } from '../../../core/document/merge/field-rule-flags.ts';
 import type { FieldRules } from '../../../core/document/merge/field-rules.ts';
+import type { MovedField } from '../../../core/document/merge/renamed-fields.ts';
 import { isDefaultRevision } from '../../../core/document/merge/yielding-roots.ts';
 import type { TextMergeFunctions } from '../../../core/document/text/text-merge-rule.ts';
 import { assert } from '../../../core/errors/errors.ts';
@@ -155,10 +156,10 @@ export interface DeviceWriteContext {
   readonly ownRevisions?: OwnRevisions | undefined;
   /** By id: the entries that the latest deleted documents had before. */
   readonly deleted?: ReadonlyMap<string, DeviceDocumentEntry>;
-  /** The fields of a version in the shape in which the program shows them. `onRead` gets the names that its `upgrade` asks for. */
-  readonly upgradedBodyOf?:
-    | ((id: string, version: SyncedRevision, onRead?: (name: string) => void) => string)
-    | undefined;
+  /** The fields of a version in the shape in which the program shows them. */
+  readonly upgradedBodyOf?: ((id: string, version: SyncedRevision) => string) | undefined;
+  /** The old fields whose values the program's `upgrade` would move in this version. */
+  readonly movedFieldsOf?: ((id: string, version: SyncedRevision) => readonly MovedField[]) | undefined;
 }
 
 export type DeviceEntryChange = (entry: DeviceDocumentEntry, context: DeviceWriteContext) => DeviceDocumentEntry;

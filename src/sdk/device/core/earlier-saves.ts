@@ -46,7 +46,10 @@ export function shareOfSaveIn(entry: DeviceDocumentEntry, save: SyncedRevision, 
 /** Up to this generation, neither the history nor the field versions need to have a trace of a save that a node has taken. */
 function lastForgottenGeneration(entry: DeviceDocumentEntry, save: SyncedRevision): number {
   const vectors = deviceEntryLiveLeaves(entry).flatMap(listVectors);
-  const hasAllWrites = save.marks && vectors.every(({ past, tally }) => tally || past.length < pastWritesMax);
+  const hasAllWrites =
+    save.marks &&
+    generationOf(save.rev) > 1 &&
+    vectors.every(({ past, tally }) => tally || past.length < pastWritesMax);
   const stemmed = hasAllWrites ? 0 : lastStemmedGeneration(parseRevisionHistory(entry.history));
   return Math.max(stemmed, ...vectors.flatMap(({ tally }) => (isWellFormedTally(tally) && tally.folded?.[0]) || []));
 }

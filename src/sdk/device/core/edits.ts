@@ -40,7 +40,6 @@ import {
   versionInDeviceEntry,
 } from './document-entry.ts';
 import { deviceHistoryReaderOf } from './history-reader.ts';
-import { findRenamedFields, keepsBothValues } from './upgrade-probes.ts';
 
 export interface DeviceEdit {
   readonly parents: readonly RevisionId[];
@@ -53,7 +52,7 @@ export interface DeviceEdit {
   readonly formerRev?: RevisionId | undefined;
   /** See upgraded-parents.ts. */
   readonly isUpgrade?: boolean;
-  /** See upgrade-probes.ts. */
+  /** See converted-fields.ts. */
   readonly converted?: readonly FieldPathAndValue[];
   /** Only of a first revision. */
   readonly yields?: YieldingRootKind | undefined;
@@ -215,9 +214,8 @@ function fieldVersionsOfEdit(
   const author = isUpgrade
     ? { converted, digest, isUpgrade }
     : { digest, runs, replaces, knownWrites, isRepeatable: parents.length > 1 };
-  const probed = !deleted && parents[0] && findRevisionInDeviceEntry(entry, isUpgrade ? parents[0] : revision);
-  const renamed = probed ? findRenamedFields(entry.id, probed, context) : [];
-  const keepsBoth = isUpgrade && probed ? keepsBothValues(entry.id, probed, context) : false;
+  const probed = !deleted && findRevisionInDeviceEntry(entry, isUpgrade ? parents[0] : revision);
+  const moved = probed && context.upgradedBodyOf ? context.movedFieldsOf?.(entry.id, probed) : undefined;
   const history = deviceHistoryReaderOf(entry, graph, context);
-  return fieldVersionsForLocalEdit(history, revision, { ...author, keepsBoth, renamed, isOfDevice: !deleted });
+  return fieldVersionsForLocalEdit(history, revision, { ...author, moved, isOfDevice: !deleted });
 }

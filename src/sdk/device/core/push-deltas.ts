@@ -62,7 +62,7 @@ function offerAsDeltas(
     if (back < 0) return undefined;
     const rev = ancestorAt(back);
     const base = offered.get(rev) ?? findRevisionInDeviceEntry(entry, rev);
-    // A node stores no field versions of a first revision.
+    // A node may have other field versions of a first revision than its author, or none.
     const hasFieldVersions = trustsFieldVersions && generationOf(rev) > 1;
     const asAtNode = base && { rev, body: base.body, marks: hasFieldVersions ? base.marks : undefined };
     const difference = asAtNode && encodeRevisionDelta(asAtNode, { body, marks }, digest);

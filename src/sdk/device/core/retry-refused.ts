@@ -12,6 +12,7 @@ import {
   decodeFieldVersions,
   emptyVersionVector,
   type FieldVersionVector,
+  isMovedWrite,
   isUpgradeWrite,
   splitFieldWriteId,
   writeIdOfRevision,
@@ -105,6 +106,8 @@ function listFieldsWrittenBy(
   return Object.entries(vector.members ?? {}).flatMap(([name, inner]) => {
     const [field, path] = [ownFieldIfJsonObject(value, name), pathInside(outer, name)];
     if (isJsonObject(field)) return listFieldsWrittenBy(revisions, field, inner, path);
+    // The removal of an old field follows from the write of its new one (renamed-fields.ts).
+    if (inner.heads.some(isMovedWrite) && field === undefined) return [];
     const isWritten = inner.heads.some((head) => !isUpgradeWrite(head) && revisions.has(splitFieldWriteId(head)[0]));
     return isWritten ? [path] : [];
   });

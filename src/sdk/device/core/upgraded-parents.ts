@@ -13,6 +13,7 @@ import { generationOf, type RevisionId } from '../../../core/document/graph/revi
 import { findRevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
 import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
 import { parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
+import { findConvertedFields } from './converted-fields.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceWriteContext,
@@ -22,7 +23,6 @@ import {
 } from './document-entry.ts';
 import { applyDeviceEdit, canonicalDocumentBodyOf, type DeviceEdit, type DeviceEditResult } from './edits.ts';
 import { unrounded } from './save-merge.ts';
-import { findConvertedFields } from './upgrade-probes.ts';
 
 /** The entry with the upgrades of the edit's parents, and the edit that follows those. */
 export function withUpgradedParents(

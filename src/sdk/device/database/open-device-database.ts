@@ -2,6 +2,7 @@
 
 import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
 import { invalidCallError, NoAnswerError, RequestError } from '../../client/client-errors.ts';
+import { findMovedFields } from '../../client/documents/moved-fields.ts';
 import { SideReads } from '../../client/documents/removal.ts';
 import { runUpgrade, unstableUpgradeError } from '../../client/documents/upgrade-function.ts';
 import { anonymousDatabaseCreatorHash, parseSharedDatabaseName } from '../../client/people/shared-database-names.ts';
@@ -240,11 +241,11 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     return document;
   }
 
-  parseDocument(id: string, version: SyncedRevision, onRead?: (name: string) => void): Doc<Body> {
+  parseDocument(id: string, version: SyncedRevision): Doc<Body> {
     const document = storedDocumentOf<Body>(id, version);
     try {
       const { upgrade } = this.#options;
-      return upgrade ? runUpgrade(upgrade, document, onRead && withWatchedReads(document, onRead)) : document;
+      return upgrade ? runUpgrade(upgrade, document) : document;
     } catch (error) {
       if (error instanceof Error) nameDocumentInUpgradeError(error, id);
       throw error;
@@ -399,8 +400,8 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   }
 
   /** For a write. Released programs may have an `upgrade` that never settles, so only an `app` is held to that. */
-  #upgradedBodyOf(id: string, version: SyncedRevision, onRead?: (name: string) => void): string {
-    const body = validateAndSerializeDocument(this.parseDocument(id, version, onRead));
+  #upgradedBodyOf(id: string, version: SyncedRevision): string {
+    const body = validateAndSerializeDocument(this.parseDocument(id, version));
     const isChecked = this.#components.app !== undefined && body !== version.body;
     if (isChecked && body !== validateAndSerializeDocument(this.parseDocument(id, { ...version, body })))
       throw unstableUpgradeError(id);
@@ -423,6 +424,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
       get upgradedBodyOf() {
         return options.upgrade && upgraded;
       },
+      movedFieldsOf: (id, version) => findMovedFields(storedDocumentOf(id, version), options.upgrade as never),
     });
   }
 
@@ -460,16 +462,6 @@ async function takeUpEdits(replica: DeviceReplica): Promise<void> {
       });
   }
   await replayJournaledDraftSaves(replica);
-}
-
-function withWatchedReads<Of extends object>(document: Of, onRead: (name: string) => void): Of {
-  const watch =
-    <Result>(read: (target: Of, name: PropertyKey) => Result) =>
-    (target: Of, name: PropertyKey) => {
-      if (typeof name === 'string') onRead(name);
-      return read(target, name);
-    };
-  return new Proxy(document, { get: watch(Reflect.get), has: watch(Reflect.has) });
 }
 
 /** The app may catch its own error, so the object stays. It may be frozen, or be thrown again for another document. */

@@ -44,6 +44,7 @@ export interface DeviceReplicaOptions {
   readonly tab: string;
   readonly resolver?: DeviceSyncMetadata['rule'];
   readonly upgradedBodyOf?: DeviceWriteContext['upgradedBodyOf'];
+  readonly movedFieldsOf?: DeviceWriteContext['movedFieldsOf'];
   readonly isOutOfTouch?: () => boolean;
   readonly author?: () => string | undefined;
   readonly onFault: (error: unknown) => void;
@@ -205,7 +206,7 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
   /** @param told by a node, if the replica has not stored it yet */
   writeContext(told: Partial<DeviceSyncMetadata> = this.pages.facts): DeviceWriteContext & TextRuleSource {
     const { clockOffsetMs = 0, comparison, fields, isTimed, takesKeys } = told;
-    const { author, isOutOfTouch, resolver = told.rule, tab, upgradedBodyOf, user } = this.options;
+    const { author, isOutOfTouch, movedFieldsOf, resolver = told.rule, tab, upgradedBodyOf, user } = this.options;
     const rule = resolver === 'text' ? this.#textRule : resolver;
     return {
       digest: portableDigest128,
@@ -221,6 +222,7 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
       timeOf: ({ isOwn, madeMs, ms }) => madeMs ?? (isOwn ? ms && ms + clockOffsetMs : undefined),
       deleted: this.pages.deleted,
       upgradedBodyOf,
+      movedFieldsOf,
       user: user ?? (author?.() || undefined),
       ms: Date.now(),
       writer: randomHex(8),

@@ -6,6 +6,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
+import type { MovedField } from '../../../core/document/merge/renamed-fields.ts';
 import { failure, type TercetError } from '../../../core/errors/errors.ts';
 import type { SessionPosition } from '../../../core/replication/session-positions.ts';
 import type { AuditTrail } from '../../../core/runtime/audit-trail.ts';
@@ -16,7 +17,12 @@ import type { Database } from '../../../storage/database/database.ts';
 import type { DocumentReader } from '../../../storage/database/reading/overlay-reads.ts';
 import type { DatabaseWriteOptions } from '../../../storage/database/writing/write-path.ts';
 import type { Caller } from '../../operations/caller.ts';
-import { parseQueryString, type QueryParameters, retryAgeQueryParameter } from '../input/query-parameters.ts';
+import {
+  movedFieldsQueryParameter,
+  parseQueryString,
+  type QueryParameters,
+  retryAgeQueryParameter,
+} from '../input/query-parameters.ts';
 import { parseRequestUrl } from '../input/request-url.ts';
 import type { RequestBodyMemoryLimiter } from '../memory/body-memory.ts';
 import type { CompressionLimiter } from '../memory/compression-limiter.ts';
@@ -188,6 +194,7 @@ export abstract class ClientExchange implements Caller {
   audit: AuditTrail | undefined;
   #signal: AbortSignal | undefined;
   #admitter: ParsedMemoryAdmitter | undefined;
+  #movedFields: readonly MovedField[] | undefined;
 
   /** @throws TercetError `bad_request` for a target that cannot be understood */
   constructor(shared: HttpServerState, { headers, method, url }: Pick<ClientExchange, 'headers' | 'method' | 'url'>) {
@@ -247,6 +254,12 @@ export abstract class ClientExchange implements Caller {
     if (ageMs === undefined) return undefined;
     const { clock } = this.services;
     return clock.now() - (clock.monotonic() - this.startedAtMs) - ageMs;
+  }
+
+  get movedFields(): readonly MovedField[] | undefined {
+    // Each document of a bulk request asks.
+    this.#movedFields ??= movedFieldsQueryParameter(this.query);
+    return this.#movedFields;
   }
 
   get hasShortArguments(): boolean {

@@ -200,7 +200,9 @@ export class ReplicatedWriteReviewer {
 }
 
 function mayBeMerge(arrival: ReplicatedRevision): boolean {
-  return arrival.marks !== undefined || (arrival.parents?.length ?? 0) > 1 || isDerivedTombstone(arrival);
+  // The field versions of a first revision replace no value (creation-links.ts).
+  const hasClaims = arrival.marks !== undefined && arrival.path.start > 1;
+  return hasClaims || (arrival.parents?.length ?? 0) > 1 || isDerivedTombstone(arrival);
 }
 
 /** A join of the winner with equal sides changes nothing that a function could judge, and one that demands a change would refuse it. */

@@ -20,6 +20,7 @@ import {
 } from '../../../core/document/graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../../../core/document/graph/tree-projection.ts';
 import { clockSkewMsMax, editTimeOfHlcStamp, type HlcStamp } from '../../../core/document/hlc-stamp.ts';
+import { fieldVersionsOfCreation } from '../../../core/document/merge/creation-links.ts';
 import { FieldWriteIdAllocator, type FieldWriteIdOptions } from '../../../core/document/merge/edit-field-versions.ts';
 import {
   type RevisionBodyAndAttachments,
@@ -76,10 +77,23 @@ export function documentHistoryInWriteBatch(
 export function fieldVersionsForNewEdit(
   batch: WriteBatch,
   grown: Grown,
-  { digest, follows, isRepeatable }: Pick<FieldWriteIdOptions, 'digest' | 'follows' | 'isRepeatable'>,
+  { digest, follows, isRepeatable, isValidated, moved }: FieldWriteIdOptions,
 ): string | undefined {
+  if (moved) batch.spend(moved.length * writeCostWeights.versionedField);
+  if (moved && batch.keepsFieldVersions && generationOf(grown.revision) === 1) {
+    const cost = preciseCostOfVersioning(grown.record);
+    batch.spend(Math.min(cost, versioningCostMax));
+    return cost > versioningCostMax ? undefined : fieldVersionsOfCreation(grown.revision, grown.record, moved, digest);
+  }
   return withinBudget(batch, grown, digest, (history) =>
-    fieldVersionsForLocalEdit(history, grown.revision, { digest, follows, isRepeatable, runs: writeIds }),
+    fieldVersionsForLocalEdit(history, grown.revision, {
+      digest,
+      follows,
+      isRepeatable,
+      isValidated,
+      moved,
+      runs: writeIds,
+    }),
   );
 }
 

@@ -203,15 +203,13 @@ export function readDocumentHead(context: RecordSource, id: string): DocumentHea
   return record === undefined ? undefined : decodeDocumentHead(id, record);
 }
 
-/** Reads nothing in a database that keeps no field versions, and nothing for a first revision, whose field versions follow from its id. */
+/** Reads nothing in a database that keeps no field versions. */
 export function fieldVersionsOfRevision(
   context: DocumentReadContext,
   id: string,
   revision: RevisionId,
 ): string | undefined {
-  return context.keepsFieldVersions?.() === true && generationOf(revision) > 1
-    ? readFieldVersionsRecord(context, id, revision)
-    : undefined;
+  return context.keepsFieldVersions?.() === true ? readFieldVersionsRecord(context, id, revision) : undefined;
 }
 
 export function configuredBranchCutoffOf(context: DocumentReadContext, graph: RevisionGraph): number {

@@ -122,6 +122,7 @@ export function* attachCrdtPreparerToEdits(
       passed,
       sides,
       firstAttemptMs: edit.firstAttemptMs,
+      moved: edit.moved,
       patch: edit.patch,
       states,
     };

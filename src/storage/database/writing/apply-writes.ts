@@ -150,7 +150,13 @@ export function applyDocumentEdit(batch: WriteBatch, edit: DocumentEdit, setting
     ? stampUnderLastWriteWins(batch, edit, { head, graph: grown.graph, made })
     : batch.newStamp(edit);
   const record = { attachments: stubs, body, stamp };
-  const author = { digest: settings.digest, isRepeatable: isRepeatableEdit(batch, edit), follows: edit.follows };
+  const author = {
+    digest: settings.digest,
+    isRepeatable: isRepeatableEdit(batch, edit),
+    follows: edit.follows,
+    moved: edit.moved,
+    isValidated: edit.passed !== undefined,
+  };
   const fieldVersions = fieldVersionsForNewEdit(batch, { head, graph: grown.graph, revision, record }, author);
   storeNewRevision(batch, edit.id, head, grown.graph, { revision, record, fieldVersions, isOfClient: true }, settings);
   resolveSiblingsInBatch(batch, edit.id, settings);

@@ -1,0 +1,178 @@
+/**
+ * The law of moved values: an old app's value never hides a concurrent one of version 2 without a conflict, unless it is the later one
+ * under `latest`. That holds for each way in which `upgrade` moves the value, for each writer that has the upgrade, and for each past
+ * of the document. A plain rename ends as its rule says.
+ */
+
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { connect } from '../../src/sdk/client/client.ts';
+import { sizeOfRun } from '../runner/cases.ts';
+import { noNetwork, RuledWorld, strategies } from './ruled-world.ts';
+import { ShoppingList } from './shopping-list.ts';
+
+// biome-ignore lint/suspicious/noExplicitAny: the documents have a different shape in each case
+type Fields = Record<string, any>;
+
+interface Move {
+  readonly upgrade: (item: Fields) => Fields;
+  /** The fields by which an old app shows a text. */
+  readonly old: (text: string, item?: Fields) => Fields;
+  /** The text that version 2 shows, if that is not its `title`. */
+  readonly shown?: (item: Fields) => string;
+  readonly written?: (text: string) => Fields;
+  readonly isRename?: boolean;
+  /** Only a document with the old field tells its name. */
+  readonly needsOldDocument?: boolean;
+}
+
+const world = new RuledWorld();
+const byName = (name: string) => ({ name });
+const inLabel = (name: string, item?: Fields) => ({ label: { ...item?.label, name } });
+const codes: Fields = { m: 'milk', o: 'oat' };
+
+const moves: Record<string, Move> = {
+  renamed: {
+    upgrade: ({ name, ...item }) => ({ aisle: 'none', ...item, title: name ?? item.title }),
+    old: byName,
+    isRename: true,
+  },
+  'renamed twice': {
+    upgrade: ({ caption, name, ...item }) => ({ ...item, title: name ?? caption ?? item.title }),
+    old: byName,
+    isRename: true,
+  },
+  'renamed in a clone': {
+    upgrade: (given) => {
+      const { name, ...item } = structuredClone(given);
+      return { ...item, title: name ?? item.title };
+    },
+    old: byName,
+    needsOldDocument: true,
+  },
+  changed: { upgrade: ({ name, ...item }) => ({ ...item, title: name?.trim() ?? item.title }), old: byName },
+  'looked up': {
+    upgrade: ({ code, ...item }) => ({ ...item, title: codes[code] ?? item.title }),
+    old: (text) => ({ code: text[0] }),
+    needsOldDocument: true,
+  },
+  split: {
+    upgrade: ({ name, ...item }) => (name ? { ...item, title: name.split(' ')[1], kind: name.split(' ')[0] } : item),
+    old: (text) => ({ name: `fresh ${text}` }),
+  },
+  'out of an object that stays': {
+    upgrade: ({ label: { name, ...label } = {}, ...item }) => ({ ...item, label, title: name ?? item.title }),
+    old: inLabel,
+  },
+  'out of an optional object': {
+    upgrade: (item) =>
+      item.label?.name ? { ...item, label: { ...item.label, name: undefined }, title: item.label.name } : item,
+    old: inLabel,
+  },
+  'out of an object that goes': {
+    upgrade: ({ label, ...item }) => ({ ...item, title: label?.name ?? item.title }),
+    old: inLabel,
+  },
+  'into an object': {
+    upgrade: ({ name, ...item }) => (name ? { ...item, label: { ...item.label, name } } : item),
+    old: byName,
+    shown: (item) => item.label.name,
+    written: (name) => ({ label: { name } }),
+  },
+  'within an object': {
+    upgrade: ({ label: { name, ...label } = {}, ...item }) => ({
+      ...item,
+      label: { ...label, text: name ?? label.text },
+    }),
+    old: inLabel,
+    shown: (item) => item.label.text,
+    written: (text) => ({ label: { text } }),
+  },
+};
+
+const stories = fc.record({
+  strategy: fc.constantFrom(...strategies),
+  rule: fc.constantFrom('latest', 'conflict'),
+  isValidated: fc.boolean(),
+  /** Who has created the document. Version 2 does so by its first write. */
+  creator: fc.constantFrom('old app', 'version 2'),
+  /** The writes of version 2. The old app has seen all but the last, so both may create the document. */
+  writers: fc.array(fc.constantFrom('device', 'put', 'bulk', 'update', 'transact'), { minLength: 1, maxLength: 3 }),
+  isOldAppLast: fc.boolean(),
+  isSentByOldApp: fc.boolean(),
+});
+type Story = typeof stories extends fc.Arbitrary<infer Each> ? Each : never;
+
+async function play(move: Move, story: Story) {
+  const { isOldAppLast, isSentByOldApp, isValidated, rule, strategy, writers } = story;
+  const { old, shown = (item) => item.title, written = (title) => ({ title }) } = move;
+  const isCreatedOld = story.creator === 'old app' || move.needsOldDocument;
+  const list = await ShoppingList.create(world, { '*': rule }, isCreatedOld ? old('milk') : undefined, strategy);
+  const upgrade = move.upgrade as never;
+  list.upgrade = upgrade;
+  if (isValidated) await world.validateBy('', list.name);
+  const [anna, ben] = [await list.person(true), await list.person(false)];
+  const items = connect(world.node).database<Fields>(list.name, { upgrade });
+  const write = async (writer: Story['writers'][number], text: string) => {
+    world.letTimePass();
+    const change = (item: object | undefined): Fields & { _id: string } => ({ ...item, ...written(text), _id: 'a' });
+    if (writer === 'device') {
+      await anna.sync();
+      await anna.tab(noNetwork, (own) => own.update('a', change as never));
+      await anna.sync();
+    } else if (writer === 'put') await items.put(change(await items.get('a')));
+    else if (writer === 'bulk') await items.bulk([change(await items.get('a')), written('tea')]);
+    else if (writer === 'update' || strategy !== 'single-leader') await items.update('a', change);
+    else await items.transact(async (tx) => tx.put(change(await tx.get('a'))));
+  };
+  for (const [at, writer] of writers.slice(0, -1).entries()) await write(writer, `rice ${at}`);
+  await ben.sync();
+  if (isOldAppLast) await write(writers.at(-1)!, 'soy');
+  world.letTimePass();
+  await ben.tab(noNetwork, (own) => own.update('a', (item) => ({ ...item, ...old('oat', item) })));
+  if (!isOldAppLast) await write(writers.at(-1)!, 'soy');
+  if (isSentByOldApp) await ben.sync();
+  ben.isUpdated = true;
+  const texts = [...new Set((await list.sidesAfter(ben, anna)).map(shown))].sort();
+
+  const ruled = rule === 'conflict' ? ['oat', 'soy'] : [isOldAppLast ? 'oat' : 'soy'];
+  // A creation has no rename. Under a validation function, a client's write has one only if it removes the old field.
+  const isKnown = isCreatedOld || writers.slice(1).some((writer) => writer === 'device' || !isValidated);
+  if (move.isRename && isKnown) expect(texts).toEqual(ruled);
+  else expect([ruled, ['oat', 'soy']]).toContainEqual(texts);
+}
+
+describe.each(Object.keys(moves))('a value that is %s', (name) => {
+  it('is never hidden by the old app', { timeout: sizeOfRun(120_000, 1_200_000) }, () =>
+    fc.assert(
+      fc.asyncProperty(stories, (story) => play(moves[name]!, story)),
+      { numRuns: sizeOfRun(12, 300) },
+    ),
+  );
+});
+
+it('a request with several kinds of documents loses no value that only one kind renames', async () => {
+  const upgrade = (item: Fields) => (item.kind === 'person' ? item : moves.renamed!.upgrade(item));
+  const list = await ShoppingList.create(world, { '*': 'latest' }, { kind: 'person', title: 'Mr' } as Fields);
+  list.upgrade = upgrade as never;
+  const ben = await list.person(true);
+  await ben.patch({ set: { name: 'Ben' } });
+  world.letTimePass();
+  const items = world.client.database<Fields>(list.name, { upgrade: upgrade as never });
+  await items.bulk([{ ...(await items.get('a'))!, title: 'Dr' }, { title: 'tea' }]);
+  expect(await list.sidesAfter(ben)).toContainEqual({ kind: 'person', name: 'Ben', title: 'Dr' });
+});
+
+it.each([
+  '{}',
+  '[null]',
+  '[{"from":"name","to":"title"}]',
+  '[{"from":[],"to":"title"}]',
+  '[{"from":["_attachments"],"to":"title"}]',
+])('a node refuses moved_fields=%s, and names the parameter', async (moved) => {
+  const { name, remote } = await world.emptyBoard({});
+  const init = { method: 'PUT', headers: { 'content-type': 'application/json' }, body: '{}' };
+  const answer = await world.fetch(`/${name}/a?moved_fields=${encodeURIComponent(moved)}`, init);
+  expect([answer.status, await answer.text()]).toEqual([400, expect.stringContaining('moved_fields')]);
+  expect(await remote.get('a')).toBeUndefined();
+});
