@@ -5,9 +5,10 @@
  */
 
 import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../src/sdk/client/client.ts';
 import { sizeOfRun } from '../runner/cases.ts';
+import { knownDefect } from '../support/known-defect.ts';
 import { noNetwork, RuledWorld, strategies } from './ruled-world.ts';
 import { ShoppingList } from './shopping-list.ts';
 
@@ -98,6 +99,8 @@ const stories = fc.record({
   creator: fc.constantFrom('old app', 'version 2'),
   /** The writes of version 2. The old app has seen all but the last, so both may create the document. */
   writers: fc.array(fc.constantFrom('device', 'put', 'bulk', 'update', 'transact'), { minLength: 1, maxLength: 3 }),
+  /** Version 2 then changes other fields, at the top and in the object. */
+  editsMore: fc.boolean(),
   isOldAppLast: fc.boolean(),
   isSentByOldApp: fc.boolean(),
 });
@@ -131,6 +134,8 @@ async function play(move: Move, story: Story) {
   world.letTimePass();
   await ben.tab(noNetwork, (own) => own.update('a', (item) => ({ ...item, ...old('oat', item) })));
   if (!isOldAppLast) await write(writers.at(-1)!, 'soy');
+  if (story.editsMore)
+    await items.update('a', (item) => ({ ...item, label: { ...item!.label, color: 'red' }, done: true }));
   if (isSentByOldApp) await ben.sync();
   ben.isUpdated = true;
   const texts = [...new Set((await list.sidesAfter(ben, anna)).map(shown))].sort();
@@ -161,6 +166,42 @@ it('a request with several kinds of documents loses no value that only one kind 
   const items = world.client.database<Fields>(list.name, { upgrade: upgrade as never });
   await items.bulk([{ ...(await items.get('a'))!, title: 'Dr' }, { title: 'tea' }]);
   expect(await list.sidesAfter(ben)).toContainEqual({ kind: 'person', name: 'Ben', title: 'Dr' });
+});
+
+/** The titles after an old app has written `caption`, and then a client the title, in a document that version 2 has created. */
+async function titlesAfterRace(upgrade: Move['upgrade'], ofClient: object) {
+  const list = await ShoppingList.create(world, { '*': 'latest' }, { title: 'milk' });
+  list.upgrade = upgrade as never;
+  const [anna, ben] = [await list.person(true), await list.person(false)];
+  await ben.patch({ set: { caption: 'oat' } as Fields });
+  world.letTimePass();
+  await world.client.database<Fields>(list.name, ofClient).update('a', () => ({ title: 'soy' }));
+  await ben.sync();
+  return (await list.sidesAfter(anna)).map(({ title }) => title);
+}
+
+const renameCaption = ({ caption, ...item }: Fields) => ({ ...item, title: caption ?? item.title });
+
+it('the later title of a writer without the upgrade stays', async () => {
+  expect(await titlesAfterRace(renameCaption, { upgrade: renameCaption })).toEqual(['soy']);
+  const titles = await titlesAfterRace(renameCaption, {});
+  knownDefect(() => expect(titles).toContain('soy'));
+});
+
+it('an upgrade that looks for an old field in a copy gets one warning, from the first document with that field', async () => {
+  const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const upgrade = ({ memo, ...item }: Fields) => renameCaption({ ...item, note: memo ?? item.note });
+  const titles = await titlesAfterRace(upgrade, { upgrade });
+  knownDefect(() => expect(titles).toContain('soy'));
+  const { name, remote } = await world.emptyBoard({});
+  for (const _id of 'ab') {
+    await remote.put({ _id, caption: 'milk', memo: 'cold' } as never);
+    await world.client
+      .database<Fields>(name, { upgrade: upgrade as never })
+      .update(_id, (item) => ({ ...item, done: true }));
+  }
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('moves "caption"')]]);
 });
 
 it.each([

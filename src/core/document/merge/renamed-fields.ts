@@ -197,10 +197,13 @@ export function withRemovalsOfOldFields(
   return links.reduce((revision, link) => {
     const written = fieldAt(edit, [link.to]).vector.heads.filter((head) => head.startsWith(writeId));
     if (written.length === 0 || fieldAt(edit, link.from).value !== undefined) return revision;
-    const from = reachablePathOf(edit, link.from);
     // A validation function is asked about the real write. The moved one tells this removal from that of an old app.
     const heads = [...written, ...written.map((head) => asMovedWrite(head, link.isTimed))];
-    const past = linkedPastOf(fieldAt(revision, from), link, pastOf(parents, from), digest);
-    return withVectorAt(revision, from, { heads, past });
+    // A missing object may be added later. Its field must have the removal then.
+    return [reachablePathOf(edit, link.from), link.from].reduce((before, path) => {
+      const old = fieldAt(before, path);
+      const past = linkedPastOf(old, link, pastOf(parents, path), digest);
+      return withVectorAt(before, path, { heads, past, members: old.vector.members });
+    }, revision);
   }, edit);
 }

@@ -3,10 +3,14 @@
  * writes, so that an old app's concurrent value hides none of theirs (core/document/merge/renamed-fields.ts).
  *
  * An old field is one that the document has, or that the upgrade asks for, and that its result lacks. So the name of a missing field
- * stays unknown if the upgrade looks for it only in a copy of its argument.
+ * stays unknown if the upgrade looks for it only in a copy of its argument. A document that still has the field brings a warning of that.
  */
 
-import { buildDocumentFromFieldPaths, valueAtFieldPath } from '../../../core/document/json/field-paths.ts';
+import {
+  buildDocumentFromFieldPaths,
+  formatFieldPath,
+  valueAtFieldPath,
+} from '../../../core/document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../../../core/document/json/json-values.ts';
 import type { MovedField } from '../../../core/document/merge/renamed-fields.ts';
 import { differingNames, isSameValue } from './document-differences.ts';
@@ -15,6 +19,13 @@ import { runUpgrade } from './upgrade-function.ts';
 type Path = readonly string[];
 type Upgrade = (document: JsonObject) => JsonObject;
 type Copy = (document: JsonObject) => JsonObject;
+
+interface Trial {
+  readonly stored: JsonObject;
+  readonly upgraded: JsonObject;
+  /** Undefined if the upgrade throws. `watch` gives it a stand-in for the document. */
+  readonly tried: (document: JsonObject, watch?: Copy) => JsonObject | undefined;
+}
 
 /** As many as the version vectors of an object remember. Each costs at least two calls of the upgrade. */
 const triedFieldsMax = 250;
@@ -25,9 +36,12 @@ const copyByJson: Copy = (document) => JSON.parse(JSON.stringify(document));
 const withValue = (document: JsonObject, path: Path, value: unknown) =>
   buildDocumentFromFieldPaths([[path, value]], document);
 
+/** The old fields that have been checked for the warning. */
+const checkedNames = new Set<string>();
+
 /** @param copy gives a document as it would be stored */
 export function findMovedFields(stored: JsonObject, upgrade: Upgrade, copy = copyByJson): MovedField[] {
-  const tried = (document: JsonObject, watch = (each: JsonObject) => each): JsonObject | undefined => {
+  const tried: Trial['tried'] = (document, watch = (each) => each) => {
     try {
       const given = copy(document);
       return copy(runUpgrade(upgrade, given, watch(given)));
@@ -38,6 +52,26 @@ export function findMovedFields(stored: JsonObject, upgrade: Upgrade, copy = cop
   };
   const upgraded = tried(stored);
   if (upgraded === undefined) return [];
+  const moved = movedFieldsIn({ stored, tried, upgraded });
+  for (const { from } of moved) {
+    const name = formatFieldPath(from);
+    if (valueAtFieldPath(stored, from) === undefined || checkedNames.has(name) || checkedNames.size >= triedFieldsMax)
+      continue;
+    checkedNames.add(name);
+    if (!movedFieldsIn({ stored: upgraded, tried, upgraded }).some((each) => each.from[0] === from[0]))
+      warnOfUnknownField(name);
+  }
+  return moved;
+}
+
+function warnOfUnknownField(name: string): void {
+  console.warn(
+    `Tercet cannot tell from an upgraded document that \`upgrade\` moves "${name}", so an old app's "${name}" may hide a concurrent value or be ignored. Read it from the argument itself, and let any value of it win: ({ name, ...item }) => ({ ...item, title: name ?? item.title })`,
+  );
+}
+
+function movedFieldsIn(trial: Trial): MovedField[] {
+  const { stored, tried, upgraded } = trial;
   const missing = new Map<string, Path>();
   const note = (path: Path) => {
     // Objects get these from their prototype, and the copy of a result asks for `toJSON` and `then`.
@@ -54,7 +88,7 @@ export function findMovedFields(stored: JsonObject, upgrade: Upgrade, copy = cop
   const moved: MovedField[] = [];
   for (const from of missing.values()) {
     if (moved.some((each) => each.from.every((name, at) => name === from[at]))) continue;
-    const found = movesOf(from, { stored, tried, upgraded });
+    const found = movesOf(from, trial);
     moved.push(...found);
     // The upgrade may take a value out of an object of this name. The loop goes on with those paths.
     if (found.length === 0) noteReadsIn(withValue(upgraded, from, {}));
@@ -62,20 +96,13 @@ export function findMovedFields(stored: JsonObject, upgrade: Upgrade, copy = cop
   return moved;
 }
 
-interface Trial {
-  readonly stored: JsonObject;
-  readonly upgraded: JsonObject;
-  /** Undefined if the upgrade throws. */
-  readonly tried: (document: JsonObject) => JsonObject | undefined;
-}
-
 function movesOf(from: Path, trial: Trial): MovedField[] {
   const { stored, tried, upgraded } = trial;
   const marker = [{ from }];
-  const marked = tried(withValue(upgraded, from, marker));
+  const probed = tried(withValue(upgraded, from, marker));
   // An optional field of today's shape stays.
-  if (marked && valueAtFieldPath(marked, from) !== undefined) return [];
-  const to = Object.keys({ ...marked }).find((name) => isSameValue(marked![name], marker));
+  if (probed && valueAtFieldPath(probed, from) !== undefined) return [];
+  const to = Object.keys({ ...probed }).find((name) => isSameValue(probed![name], marker));
   if (to !== undefined && isRename(from, to, marker, trial)) return [{ from, to, isRename: true }];
   const hidden = [
     ...madeUpValues.flatMap((value) => namesHiddenBy(from, value, upgraded, trial)),
