@@ -43,6 +43,20 @@ const moves: Record<string, Move> = {
     old: byName,
     isRename: true,
   },
+  'renamed in place': {
+    upgrade: (item) => {
+      if (Object.hasOwn(item, 'name')) [item.title, item.name] = [item.name, undefined];
+      return item;
+    },
+    old: byName,
+    isRename: true,
+  },
+  'renamed among many nulls': {
+    upgrade: (item) => ({ ...item, name: undefined, title: item.name ?? item.title }),
+    old: byName,
+    written: (title) => ({ ...Object.fromEntries(Array.from({ length: 300 }, (_, at) => [`a${at}`, null])), title }),
+    isRename: true,
+  },
   'renamed in a clone': {
     upgrade: (given) => {
       const { name, ...item } = structuredClone(given);
@@ -61,6 +75,10 @@ const moves: Record<string, Move> = {
     upgrade: ({ name, ...item }) => (name ? { ...item, title: name.split(' ')[1], kind: name.split(' ')[0] } : item),
     old: (text) => ({ name: `fresh ${text}` }),
   },
+  joined: {
+    upgrade: ({ kind, name, ...item }) => (kind && name ? { ...item, title: `${kind}${name}` } : item),
+    old: (text) => ({ kind: text[0], name: text.slice(1) }),
+  },
   'out of an object that stays': {
     upgrade: ({ label: { name, ...label } = {}, ...item }) => ({ ...item, label, title: name ?? item.title }),
     old: inLabel,
@@ -68,6 +86,10 @@ const moves: Record<string, Move> = {
   'out of an optional object': {
     upgrade: (item) =>
       item.label?.name ? { ...item, label: { ...item.label, name: undefined }, title: item.label.name } : item,
+    old: inLabel,
+  },
+  'out of an object that was null': {
+    upgrade: (item) => ({ ...item, label: null, title: item.label?.name ?? item.title }),
     old: inLabel,
   },
   'out of an object that goes': {
@@ -165,7 +187,7 @@ it('a request with several kinds of documents loses no value that only one kind 
   world.letTimePass();
   const items = world.client.database<Fields>(list.name, { upgrade: upgrade as never });
   await items.bulk([{ ...(await items.get('a'))!, title: 'Dr' }, { title: 'tea' }]);
-  expect(await list.sidesAfter(ben)).toContainEqual({ kind: 'person', name: 'Ben', title: 'Dr' });
+  expect(await list.sidesAfter(ben)).toEqual([{ kind: 'person', name: 'Ben', title: 'Dr' }]);
 });
 
 /** The titles after an old app has written `caption`, and then a client the title, in a document that version 2 has created. */
@@ -204,16 +226,49 @@ it('an upgrade that looks for an old field in a copy gets one warning, from the 
   expect(warn.mock.calls).toEqual([[expect.stringContaining('moves "caption"')]]);
 });
 
-it.each([
-  '{}',
-  '[null]',
-  '[{"from":"name","to":"title"}]',
-  '[{"from":[],"to":"title"}]',
-  '[{"from":["_attachments"],"to":"title"}]',
-])('a node refuses moved_fields=%s, and names the parameter', async (moved) => {
+it.each(['old app', 'version 2'])(
+  'the old shape, which a restore puts back, hides no offline edit of the %s',
+  async (writer) => {
+    const list = await ShoppingList.create(world, { '*': 'latest' }, { name: 'milk' });
+    const [anna, ben] = [await list.person(true), await list.person(writer === 'version 2')];
+    await ben.patch({ set: { [ben.isUpdated ? 'title' : 'name']: 'oat' } });
+    await anna.patch({ set: { note: 'ticked' } });
+    await anna.sync();
+    world.letTimePass();
+    await world.client.database<Fields>(list.name).update('a', () => ({ name: 'milk' }));
+    await ben.sync();
+    expect((await list.sidesAfter(anna)).map(({ title }) => title)).toContain('oat');
+  },
+);
+
+it.each(
+  [
+    {},
+    [[]],
+    [{ moved: [{ from: 'name', to: 'title' }] }],
+    [{ moved: [{ from: ['_attachments'], to: 'title' }] }],
+    [{ applied: [[]] }],
+    [{ applied: [Array(9).fill('a')] }],
+    [{ replaced: Array(257).fill(['a']) }],
+  ].map((upgrades) => JSON.stringify(upgrades)),
+)('a node refuses upgrades=%.60s, and names the parameter', async (upgrades) => {
   const { name, remote } = await world.emptyBoard({});
-  const init = { method: 'PUT', headers: { 'content-type': 'application/json' }, body: '{}' };
-  const answer = await world.fetch(`/${name}/a?moved_fields=${encodeURIComponent(moved)}`, init);
-  expect([answer.status, await answer.text()]).toEqual([400, expect.stringContaining('moved_fields')]);
+  const answer = await send('PUT', `/${name}/a?upgrades=${encodeURIComponent(upgrades)}`, {});
+  expect([answer.status, await answer.text()]).toEqual([400, expect.stringContaining('`upgrades`')]);
   expect(await remote.get('a')).toBeUndefined();
 });
+
+it.each([1, 250])('the quota counts the version vectors of %i moved fields', async (count) => {
+  const { name } = await world.emptyBoard({ fields: { '*': 'latest' } });
+  expect((await send('PUT', `/_node/_local/_config/database_bytes_max/${name}`, '200000')).status).toBe(200);
+  const moved = Array.from({ length: count }, (_, at) => ({ from: [`old${at}`], to: 'title' }));
+  const body = { docs: Array(50).fill({ title: 'tea' }), upgrades: Array(50).fill({ moved }) };
+  const rows = (await (await send('POST', `/${name}/_bulk_docs`, body)).json()) as { ok?: true }[];
+  const written = rows.filter(({ ok }) => ok).length;
+  if (count === 1) expect(written).toBe(50);
+  else expect(written).toBeLessThan(10);
+});
+
+function send(method: string, path: string, body: unknown) {
+  return world.fetch(path, { method, headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
+}

@@ -16,10 +16,6 @@ it('each kind of database has the upgrade of its own definition', () => {
   const names = [newSharedDatabaseName('list', undefined), 'news', userDatabase('anna'), 'list', 'constructor'];
   const found = names.map((name) => declaredUpgradeOf(app, name));
   expect(found).toEqual([list!.upgrade, news!.upgrade, perUser!.upgrade, undefined, undefined]);
-  const prefixed = ['own-616e6e61', userDatabase('anna')].map((name) =>
-    declaredUpgradeOf({ ...app, perUserPrefix: 'own-' }, name),
-  );
-  expect(prefixed).toEqual([perUser!.upgrade, undefined]);
 });
 
 describe.each(['device', 'client'])('a %s with the option app', (kind) => {
@@ -50,6 +46,18 @@ describe.each(['device', 'client'])('a %s with the option app', (kind) => {
     const before = await stored();
     await expect(edit()).rejects.toThrow('changes its own result for "a"');
     expect(await stored()).toEqual(before);
+  });
+
+  it("finds the upgrade of the users' databases under their prefix", async () => {
+    const world = await LoneNode.withNotes({});
+    const name = 'own-616e6e61';
+    await world.client.createDatabase(name);
+    await world.client.database<Item>(name).put({ _id: 'a', name: 'milk' });
+    const perUser = define<Item>({ upgrade: ({ name, ...item }) => ({ ...item, title: name ?? item.title }) });
+    const app = defineApp({ name: 'shop', perUser, perUserPrefix: 'own-' });
+    const device = kind === 'device' ? world.phone(name, { app }).device : undefined;
+    await device?.database(name).synced();
+    expect(await (device ?? connect(world.node, { app })).database(name).get('a')).toMatchObject({ title: 'milk' });
   });
 
   it('says that an upgrade cannot be async', async () => {

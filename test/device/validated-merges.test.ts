@@ -878,32 +878,39 @@ describe('a dishonest device', () => {
     },
   );
 
-  describe('cannot remove a protected field by calling it renamed', () => {
+  describe('cannot defeat the write of a protected field by a false upgrade', () => {
     const guard = `if (doc.owner !== (old || {}).owner && user.name !== 'ann') throw { forbidden: 'Only Ann.' };`;
     const later = async (ms = Date.now()) => expect.poll(() => Date.now()).toBeGreaterThan(ms + 5);
 
-    it('in a request', async () => {
+    const renamed = (from: string[], to: string) => ({ moved: [{ from, to, rename: true }] });
+
+    it.each([
+      { owner: undefined, claim: renamed(['owner'], 'note'), owners: ['', 'ann'] },
+      { owner: 'ben', claim: renamed(['owner', 'name'], 'note'), owners: ['ann'] },
+      { owner: 'ben', claim: { replaced: [['owner']] }, owners: ['ann'] },
+      { owner: 'ben', claim: { ...renamed(['col'], 'owner'), applied: [['col']] }, owners: ['ann'] },
+    ])('in a request with $claim', async ({ claim, owner, owners }) => {
       const board = await Board.open(strategy, { '*': 'latest' }, guard);
-      const { ann, sides } = await board.card();
+      const { ann, sides } = await board.card({ ...card, owner });
       ann.edit({ owner: 'ann' });
       await later();
       const path = `${board.name}/${ann.entry.id}`;
-      const moved = encodeURIComponent(JSON.stringify([{ from: ['owner'], to: 'note', rename: true }]));
-      const changed = { ...(await json('ben', 'GET', path)), note: 'of Ben' };
-      expect(await json('ben', 'PUT', `${path}?moved_fields=${moved}`, changed)).toMatchObject({ ok: true });
+      await json('ben', 'PUT', path, { ...(await json('ben', 'GET', path)), col: 'done' });
+      const changed = { ...(await json('ben', 'GET', path)), col: undefined, note: 'of Ben' };
+      const upgrades = encodeURIComponent(JSON.stringify([claim]));
+      expect(await json('ben', 'PUT', `${path}?upgrades=${upgrades}`, changed)).toMatchObject({ ok: true });
       await ann.push();
-      expect(valuesOf(await sides(), 'owner')).toEqual(['', 'ann']);
+      expect(valuesOf(await sides(), 'owner')).toEqual(owners);
     });
 
     it('in a first revision', async () => {
       const board = await Board.open(strategy, { '*': 'latest' }, guard);
       const [ann, ben] = [new Phone(board, 'a', 'ann'), new Phone(board, 'a', 'ben')];
       ben.upgrade = ({ owner, ...rest }) => ({ ...rest, note: owner ?? rest.note });
-      ann.create({ owner: 'ann' });
+      await ann.create({ owner: 'ann' }).push();
       await later();
       // Without the write that has no time, `latest` would choose the removal.
       await ben.create({ note: 'of Ben' }).push(forging(({ members }) => members.owner.heads.pop()));
-      await ann.push();
       expect(valuesOf((await ann.pull()).sides, 'owner')).toEqual(['', 'ann']);
     });
   });

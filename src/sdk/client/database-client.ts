@@ -17,12 +17,13 @@ import {
   findRemoteDocuments,
   listRemoteDocuments,
 } from './documents/document-lists.ts';
-import { DocumentUpgrader, textsOrThrow } from './documents/document-upgrader.ts';
+import { DocumentUpgrader } from './documents/document-upgrader.ts';
 import { backOffAfterConflict, type DocumentWriteQueue } from './documents/document-write-queue.ts';
 import type { PatchSender } from './documents/patch-sender.ts';
 import type { PreviousWrites } from './documents/previous-writes.ts';
 import { SideReads } from './documents/removal.ts';
 import { runClientTransaction } from './documents/transaction.ts';
+import { requestPartsOf, type UpgradeClaim } from './documents/upgrade-claims.ts';
 import { generateAscendingId } from './ids/random-ids.ts';
 import { idAndRevisionOf } from './input/id-and-revision.ts';
 import { checkDocumentIsJson } from './input/json-checks.ts';
@@ -224,24 +225,34 @@ export class DatabaseClient<Body extends object> {
       ),
     );
     const { calls, upgrader } = this.#target;
-    let [call, query] = [options, {}];
+    let call = options;
+    const claims: (UpgradeClaim | undefined)[] = [];
     if (upgrader) {
       const left = calls.startDeadline(options, rows.join().length / uploadBytesPerMs);
       const stored = await upgrader.storedWritesOf(
         rows.map((row) => (typeof row === 'string' ? row : 'null')),
         left,
       );
-      rows = rows.map((row, at) => {
-        const text = stored.texts[at]!;
-        if (typeof row !== 'string') return row;
-        return text.status === 'fulfilled' ? text.value : toFailedBulkWriteOutcome(documents[at], text.reason);
-      });
-      [call, query] = [{ ...options, ...left() }, stored.query];
+      rows = await Promise.all(
+        rows.map(async (row, at) => {
+          if (typeof row !== 'string') return row;
+          try {
+            const { claim, text } = await stored[at]!;
+            claims[at] = claim;
+            return text;
+          } catch (error) {
+            return toFailedBulkWriteOutcome(documents[at], error);
+          }
+        }),
+      );
+      call = { ...options, ...left() };
     }
     // A key counts with the index of each row. A bad row keeps its index, so that a repeat may bring it corrected.
     const isSent = (row: unknown) => typeof row === 'string' || options.idempotencyKey !== undefined;
-    const body = `{"docs":[${rows.filter(isSent).map((row) => (typeof row === 'string' ? row : 'null'))}]}`;
-    const request = { path: '/_bulk_docs', query: { ...query, bad_rows_alone: true }, body };
+    const docs = rows.filter(isSent).map((row) => (typeof row === 'string' ? row : 'null'));
+    const upgrades = rows.flatMap((row, at) => (isSent(row) ? [claims[at]] : []));
+    const body = `{"docs":[${docs}]${upgrades.some(Boolean) ? `,"upgrades":${JSON.stringify(upgrades)}` : ''}}`;
+    const request = { path: '/_bulk_docs', query: { bad_rows_alone: true }, body };
     const answers = (await this.#write<BulkOutcome[]>(request, call)).values();
     return rows.map((row) => {
       const answer = isSent(row) && answers.next().value;
@@ -431,7 +442,7 @@ export class DatabaseClient<Body extends object> {
     if ('merged' in choice) await this.#toCheckedJson(choice.merged);
     const body = { ...choice, sides: sides.map(({ rev }) => rev) };
     const chosen = 'merged' in choice ? choice.merged : sides.find(({ rev }) => rev === choice.keep)?.document;
-    const query = { ...(chosen && this.#target.upgrader?.queryOfWhole(chosen)) };
+    const query = { ...requestPartsOf([chosen && this.#target.upgrader?.claimOfWhole(chosen as JsonObject)]).query };
     return this.#write({ path: `/_conflicts/${documentUrlPath(id)}`, query, body }, options);
   }
 
@@ -599,8 +610,7 @@ export class DatabaseClient<Body extends object> {
   /** As {@link #toCheckedJson}, without the changes of the option `upgrade`. */
   async #toStoredJson(document: object, left: () => Call): Promise<string> {
     const text = await this.#toCheckedJson(document);
-    const stored = await this.#target.upgrader?.storedWritesOf([text], left);
-    return stored ? textsOrThrow(stored)[0]! : text;
+    return (await (await this.#target.upgrader?.storedWritesOf([text], left))?.[0])?.text ?? text;
   }
 
   async #writeOne(target: ClientLibraryRequest, document: Named, given: WriteOptions): Promise<Written> {
@@ -610,9 +620,9 @@ export class DatabaseClient<Body extends object> {
     let [body, options, request] = [await this.#toCheckedJson(document), given, target];
     if (upgrader) {
       const timeLeft = calls.startDeadline(given, body.length / uploadBytesPerMs);
-      const stored = await upgrader.storedWritesOf([body], timeLeft);
-      body = textsOrThrow(stored)[0]!;
-      if (stored.query.moved_fields) request = { ...target, query: stored.query };
+      const { claim, text } = await (await upgrader.storedWritesOf([body], timeLeft))[0]!;
+      body = text;
+      if (claim) request = { ...target, query: { ...requestPartsOf([claim]).query } };
       options = { ...given, ...timeLeft() };
     }
     const writeAlone = (alone: ClientLibraryRequest, call: WriteOptions) =>

@@ -6,7 +6,6 @@
  * it asked for (http/request/database-routing.ts).
  */
 
-import type { MovedField } from '../../core/document/merge/renamed-fields.ts';
 import type { Tenant } from '../../core/runtime/time-slices.ts';
 import type { NodeServices, Principal } from '../../replication/services/node-services.ts';
 import type { DocumentReader } from '../../storage/database/reading/overlay-reads.ts';
@@ -30,8 +29,8 @@ export interface Caller {
   readonly isRetry: boolean;
   /** When the client sent this write first, by this node's clock, if it tells that. @throws TercetError `query_parse_error` */
   readonly firstAttemptMs: number | undefined;
-  /** The old fields that the `upgrade` of the client's app moves, if it tells them. @throws TercetError `query_parse_error` */
-  readonly movedFields: readonly MovedField[] | undefined;
+  /** The parameter of this name; see claimed-upgrades.ts. @throws TercetError `bad_request` */
+  readonly upgrades: unknown;
   /** Whether the call is too short to hold a document that needs time slices. */
   readonly hasShortArguments: boolean;
   newId(): string;

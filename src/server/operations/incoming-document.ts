@@ -7,6 +7,7 @@ import type { RevisionId } from '../../core/document/graph/revision.ts';
 import { generationOf, parseRevision, revisionDigestOf } from '../../core/document/graph/revision.ts';
 import type { JsonObject } from '../../core/document/json/json-values.ts';
 import { isJsonObject } from '../../core/document/json/json-values.ts';
+import type { ClaimedUpgrade } from '../../core/document/merge/claimed-upgrade.ts';
 import { failure, TercetError } from '../../core/errors/errors.ts';
 import { checkRevisionAndAttachmentCounts } from '../../storage/database/admission/document-limits.ts';
 import type { Database } from '../../storage/database/database.ts';
@@ -154,12 +155,13 @@ export function buildDocumentEdit(
   base: RevisionId | undefined,
   attachments: readonly AttachmentEdit[],
   row?: Pick<DocumentEdit, 'requestKey'> & { readonly index: number },
+  upgrade?: ClaimedUpgrade,
 ): DocumentEdit {
   const { body, deleted } = parsed;
   const contents = attachments.map(dropRevpos);
   const idempotencyKey = idempotencyKeyOf(caller, row?.index);
   const requestKey = row?.requestKey;
-  const { firstAttemptMs, movedFields: moved, principal: author } = caller;
+  const { firstAttemptMs, principal: author } = caller;
   return {
     id,
     base,
@@ -170,7 +172,7 @@ export function buildDocumentEdit(
     idempotencyKey,
     requestKey,
     firstAttemptMs,
-    moved,
+    upgrade: deleted ? undefined : upgrade,
     author,
   };
 }

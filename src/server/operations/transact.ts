@@ -12,6 +12,7 @@ import type { Database } from '../../storage/database/database.ts';
 import type { DocumentEdit } from '../../storage/database/model.ts';
 import type { MultiDocumentTransaction } from '../../storage/database/writing/transaction.ts';
 import type { Caller } from './caller.ts';
+import { parseClaimedUpgrade } from './claimed-upgrades.ts';
 import { idempotencyKeyOf } from './idempotency.ts';
 import { transactIdempotently } from './idempotent-writes.ts';
 import type { AttachmentStorer, IncomingDocument } from './incoming-document.ts';
@@ -58,7 +59,7 @@ async function transactionOf(
   storeAttachments: AttachmentStorer,
 ): Promise<MultiDocumentTransaction> {
   // With a misspelt `reads`, the documents would be written without their condition.
-  const unknownField = keysInSourceOrder(body).find((name) => name !== 'reads' && name !== 'docs');
+  const unknownField = keysInSourceOrder(body).find((name) => !['reads', 'docs', 'upgrades'].includes(name));
   if (unknownField !== undefined)
     throw failure(
       'bad_request',
@@ -68,7 +69,8 @@ async function transactionOf(
   const edits: DocumentEdit[] = [];
   for (const incoming of await admitAll(caller, database, ownJsonField(body, 'docs') ?? [])) {
     const attachments = incoming.parsed.attachments.length === 0 ? [] : await storeAttachments(incoming);
-    edits.push(buildDocumentEdit(caller, incoming, incoming.parsed.revision, attachments));
+    const upgrade = parseClaimedUpgrade(body.upgrades ?? caller.upgrades, edits.length);
+    edits.push(buildDocumentEdit(caller, incoming, incoming.parsed.revision, attachments, undefined, upgrade));
   }
   return idempotencyKeyOf(caller) === undefined ? { reads, edits } : withCommonKey({ reads, edits });
 }

@@ -11,6 +11,7 @@ import type { HlcStamp } from '../../core/document/hlc-stamp.ts';
 import type { JsonObject } from '../../core/document/json/json-values.ts';
 import type { Database } from '../../storage/database/database.ts';
 import type { Caller } from './caller.ts';
+import { parseClaimedUpgrade } from './claimed-upgrades.ts';
 import { validateDesignDocument } from './design-document.ts';
 import { authorizeReplicatedWrite, requireDocumentReadAccess } from './document-access.ts';
 import { idempotencyKeyOf } from './idempotency.ts';
@@ -104,7 +105,7 @@ export async function storeDocumentWrite(
     if (failed?.kind === 'failed') throw toSkippableDocumentError(failed.error);
     return { id, revision: replicated.revision, deleted: parsed.deleted };
   }
-  const edit = buildDocumentEdit(caller, incoming, base, attachments);
+  const edit = buildDocumentEdit(caller, incoming, base, attachments, undefined, parseClaimedUpgrade(caller.upgrades));
   const [outcome] = await writeEditsIdempotently(caller, database, [edit]);
   const revision = writtenRevisionOrThrow(outcome);
   return { id, revision, deleted: parsed.deleted, stamp: stampForClient(caller, database, id, revision) };

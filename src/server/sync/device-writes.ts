@@ -24,7 +24,7 @@ import {
 import { emptyRevisionGraph, findRevisionGraphNode } from '../../core/document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf } from '../../core/document/graph/tree-projection.ts';
 import { clockSkewMsMax, encodeHlcStampAuthor } from '../../core/document/hlc-stamp.ts';
-import { checkedFieldVersionsOfCreation } from '../../core/document/merge/creation-links.ts';
+import { checkedIfOfCreation } from '../../core/document/merge/creation-links.ts';
 import { revisionDigestUnderRules, wasMadeUnderFieldRules } from '../../core/document/merge/field-rule-flags.ts';
 import { fieldVersionsLengthMax } from '../../core/document/merge/field-versions.ts';
 import { yjsTextHistoryKey } from '../../core/document/text/text-authorship.ts';
@@ -198,7 +198,7 @@ function withoutPurged(database: Database, id: string, leaves: readonly Revision
 /** A merge ignores field versions that it cannot read, so only their size counts here. */
 function fieldVersionsFor({ revision }: ReplicatedRevision, sent: unknown): string | undefined {
   const text = typeof sent === 'string' && sent.length <= fieldVersionsLengthMax ? sent : undefined;
-  return generationOf(revision) > 1 ? text : checkedFieldVersionsOfCreation(revision, text, sha256Digest128);
+  return checkedIfOfCreation(revision, text, sha256Digest128);
 }
 
 function tombstonesForMergedSides({ id, parents = [] }: ReplicatedRevision): ReplicatedRevision[] {

@@ -7,8 +7,8 @@ import type { ReplicationStrategyName } from '../../core/config/strategies.ts';
 import type { AttachmentStub, RenderableDocument, RevisionPath } from '../../core/document/document.ts';
 import type { RevisionId } from '../../core/document/graph/revision.ts';
 import type { HlcStamp } from '../../core/document/hlc-stamp.ts';
+import type { ClaimedUpgrade } from '../../core/document/merge/claimed-upgrade.ts';
 import type { FieldRules } from '../../core/document/merge/field-rules.ts';
-import type { MovedField } from '../../core/document/merge/renamed-fields.ts';
 import type { TercetError } from '../../core/errors/errors.ts';
 import type { LeaderlessSettings } from '../../core/leaderless/leaderless-settings.ts';
 import type { StrategySwitchState, SwitchCutoverCommand } from '../../core/replication/switch-state.ts';
@@ -150,8 +150,8 @@ export interface DocumentEdit extends ValidatableWrite {
   readonly follows?: RevisionId | undefined;
   /** The time of the first attempt of a retried edit, by this node's clock, if the client tells it; see edit-stamps.ts. */
   readonly firstAttemptMs?: number | undefined;
-  /** The old fields that the `upgrade` of the writer's app moves; see core/document/merge/renamed-fields.ts. */
-  readonly moved?: readonly MovedField[] | undefined;
+  /** What the `upgrade` of the writer's app does to the document, if the writer tells that. */
+  readonly upgrade?: ClaimedUpgrade | undefined;
   /** The edit stands for a patch (patch-queue.ts). With `repeated`, `base` is the revision that an earlier attempt has made. */
   readonly patch?: 'new' | 'repeated' | undefined;
   /** Set by the database, which writes the edit again when its batch has left the state of its text to a thread. */

@@ -7,7 +7,7 @@
  * These removals have no time, so they replace nobody's value. No validation function need judge them.
  */
 
-import type { DigestFunction, RevisionId } from '../graph/revision.ts';
+import { type DigestFunction, generationOf, type RevisionId } from '../graph/revision.ts';
 import {
   decodeFieldVersions,
   encodeFieldVersions,
@@ -38,12 +38,13 @@ export function fieldVersionsOfCreation(
   return vector === own.vector ? undefined : encodeFieldVersions(vector);
 }
 
-/** Keeps only the paths and links of the field versions that somebody has sent with a first revision. */
-export function checkedFieldVersionsOfCreation(
+/** Of the field versions that somebody has sent with a first revision, only the paths and links stay. Those of others stay whole. */
+export function checkedIfOfCreation(
   revision: RevisionId,
   sent: string | undefined,
   digest: DigestFunction,
 ): string | undefined {
+  if (generationOf(revision) > 1) return sent;
   const given = sent === undefined ? undefined : decodeFieldVersions(sent);
   if (given === undefined) return undefined;
   const born = writeIdOfRevision(revision, digest);

@@ -132,7 +132,7 @@ export function computeEditFieldVersions(
   assert(treeParent, 'only an edit with a parent is compared');
   const { origin } = treeParent.vector;
   const replaced = replaces && writeIdOfRevision(replaces, digest);
-  const links = linksOfAuthor(treeParent, author);
+  const links = linksOfAuthor(treeParent, value, author);
   const upgraded = author.isUpgrade ? describeUpgrade(treeParent, value, converted, links) : undefined;
   const context = { ...author, writeId: writeIdOfRevision(revision, digest), replaced, upgraded, writes: 0 };
   const fields = subfieldVectorsAfterEdit(parents, value, '', context);

@@ -5,6 +5,7 @@
 
 import type { RevisionId } from '../graph/revision.ts';
 import { findRevisionGraphNode, revisionGraphNodeOf } from '../graph/revision-graph.ts';
+import { type ClaimedUpgrade, parentAfterClaimedUpgrade } from './claimed-upgrade.ts';
 import { fieldVersionsOfCreation } from './creation-links.ts';
 import { countsOf, encodeTombstoneVersions } from './deleted-counts.ts';
 import { withDeletionFacts } from './deletions.ts';
@@ -38,13 +39,16 @@ const compactedRunsMax = 16;
 export function fieldVersionsForLocalEdit(
   history: DocumentHistoryReader,
   revision: RevisionId,
-  author: FieldWriteIdOptions,
+  given: FieldWriteIdOptions,
+  claim?: ClaimedUpgrade,
 ): string | undefined {
   const { graph, rules } = history;
+  const moved = claim?.moved ?? given.moved;
+  const author = moved ? { ...given, moved, rules } : given;
   const { deleted, parents: ids } = revisionGraphNodeOf(graph, revision);
   if (ids.length === 0) {
     const content = deleted ? undefined : history.contentOf(revision);
-    return content && fieldVersionsOfCreation(revision, content, author.moved ?? [], author.digest);
+    return content && fieldVersionsOfCreation(revision, content, moved ?? [], author.digest);
   }
   const parents = ids.map((parent) => {
     // A device lacks the ancestors that a node could trace. Under rules, both must give an edit the same origin.
@@ -55,7 +59,9 @@ export function fieldVersionsForLocalEdit(
   const [first, ...others] = parents;
   const own = first && withInitialFieldVersions(history, revision);
   if (!own) return undefined;
-  const edit = deriveFromParents([first, ...others], [revision, own], author.moved ? { ...author, rules } : author);
+  const isClaimed = claim && others.length === 0 && !first.isOutline;
+  const base = isClaimed ? parentAfterClaimedUpgrade(first, [revision, own.value], claim, author) : first;
+  const edit = deriveFromParents([base, ...others], [revision, own], author);
   const vector = rules ? ruledLocalEdit(history, [revision, edit], parents, author) : edit.vector;
   if (!deleted) return encodeFieldVersions(vector);
   const tallied = parents.flatMap((parent, at) =>

@@ -15,7 +15,8 @@
  */
 
 import type { DigestFunction } from '../graph/revision.ts';
-import { isJsonObject } from '../json/json-values.ts';
+import { canonicalStoredJson } from '../json/canonical-json.ts';
+import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import { documentRuleScope, type FieldRules } from './field-rules.ts';
 import {
   digestOfString,
@@ -86,6 +87,8 @@ export function realWritesOf(vector: FieldVersionVector, heads = vector.heads): 
     );
 }
 
+const isSame = (one: unknown, other: unknown) =>
+  canonicalStoredJson([one ?? null]) === canonicalStoredJson([other ?? null]);
 const fieldAt = (revision: VersionedField, path: Path) => path.reduce(versionedSubfieldOf, revision);
 
 /** A merge looks only into objects that both sides have. So the first missing object stands for the fields inside it. */
@@ -103,12 +106,16 @@ function withVectorAt(field: VersionedField, [name, ...below]: Path, vector: Fie
 /** A counter or a set is not one value, so it is never renamed. */
 export function linksOfAuthor(
   parent: VersionedField,
+  edited: JsonObject,
   { isValidated, moved = [], rules }: MovedFieldOptions,
 ): FieldLink[] {
   const ruleOf = (name: string) => documentRuleScope(rules).inside(name).rule;
   const isOneValue = (name: string) => !['counter', 'set'].includes(ruleOf(name));
   return moved.map(({ from, isRename: isClaimed, to }) => {
-    const isTrusted = isClaimed && (!isValidated || fieldAt(parent, from).value !== undefined);
+    const isJudged = () =>
+      fieldAt(parent, from).value !== undefined &&
+      !isSame(fieldAt(parent, [to]).value, ownFieldIfJsonObject(edited, to));
+    const isTrusted = isClaimed && (!isValidated || isJudged());
     const isRename = isTrusted && from.length === 1 && [...from, to].every(isOneValue);
     return { from, to, isRename, isTimed: isRename && ruleOf(to) === 'latest' };
   });
@@ -194,16 +201,37 @@ export function withRemovalsOfOldFields(
   const links = [...new Map(all.map((link) => [JSON.stringify([link.from, link.to]), link])).values()];
   // If an old field fills several new ones, a link without times must have the last word.
   links.sort((a, b) => Number(b.isTimed) - Number(a.isTimed));
+  const ownWritesAt = (path: Path) => fieldAt(edit, path).vector.heads.filter((head) => head.startsWith(writeId));
   return links.reduce((revision, link) => {
-    const written = fieldAt(edit, [link.to]).vector.heads.filter((head) => head.startsWith(writeId));
-    if (written.length === 0 || fieldAt(edit, link.from).value !== undefined) return revision;
+    const written = ownWritesAt([link.to]);
+    if (written.length === 0) return revision;
+    if (fieldAt(edit, link.from).value !== undefined)
+      return parents[0] && undoesUpgrade(parents[0], edit, link)
+        ? [link.from, [link.to]].reduce((before, path) => withoutTime(before, path, ownWritesAt(path)), revision)
+        : revision;
+    const reachable = reachablePathOf(edit, link.from);
+    // A value in the place of the old field's object keeps its own writes.
+    if ((fieldAt(edit, reachable).value ?? null) !== null || (reachable.length === 1 && reachable[0] === link.to))
+      return revision;
     // A validation function is asked about the real write. The moved one tells this removal from that of an old app.
     const heads = [...written, ...written.map((head) => asMovedWrite(head, link.isTimed))];
     // A missing object may be added later. Its field must have the removal then.
-    return [reachablePathOf(edit, link.from), link.from].reduce((before, path) => {
+    return (reachable.length < link.from.length ? [reachable, link.from] : [link.from]).reduce((before, path) => {
       const old = fieldAt(before, path);
       const past = linkedPastOf(old, link, pastOf(parents, path), digest);
       return withVectorAt(before, path, { heads, past, members: old.vector.members });
     }, revision);
   }, edit);
+}
+
+/** A restore puts the old shape back. That chooses no value, so `latest` must not prefer it to a concurrent edit. */
+function undoesUpgrade(parent: VersionedField, edit: VersionedField, { from, isTimed, to }: FieldLink): boolean {
+  const isBack = fieldAt(parent, from).value === undefined && fieldAt(edit, [to]).value === undefined;
+  return isBack && (!isTimed || isSame(fieldAt(parent, [to]).value, fieldAt(edit, from).value));
+}
+
+function withoutTime(revision: VersionedField, path: Path, writes: readonly FieldWriteId[]): VersionedField {
+  const { vector } = fieldAt(revision, path);
+  const heads = [...new Set([...vector.heads, ...writes.map((head) => asMovedWrite(head, false))])];
+  return withVectorAt(revision, path, { ...vector, heads });
 }

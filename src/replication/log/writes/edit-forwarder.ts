@@ -230,10 +230,10 @@ export class DocumentEditForwarder {
 
 /**
  * Design documents need more rights than a writer has. Contents of attachments are logged before the write that names them. A
- * frame has no field for the sides of a conflict, or for moved fields.
+ * frame has no field for the sides of a conflict, or for an upgrade.
  */
-function isPlainEdit({ attachments, id, moved, sides }: DocumentEdit): boolean {
-  return attachments.length === 0 && sides === undefined && moved === undefined && !id.startsWith('_');
+function isPlainEdit({ attachments, id, sides, upgrade }: DocumentEdit): boolean {
+  return attachments.length === 0 && sides === undefined && upgrade === undefined && !id.startsWith('_');
 }
 
 function parseRequest(bytes: Uint8Array): ForwardedEditsRequest {

@@ -6,36 +6,27 @@
  *
  * The law: a document reads back as it would if the program had stored it whole.
  *
- * A write also names the old fields from which the upgrade makes the changed ones. Otherwise an old app's concurrent value would hide its own.
+ * Where a change needs a part of the upgrade, or concerns a moved field, the write says so (upgrade-claims.ts).
  */
 
 import { formatFieldPath, splitFieldPath } from '../../../core/document/json/field-paths.ts';
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../../../core/document/json/json-values.ts';
 import { documentRuleScope, ruleScopeAtPath } from '../../../core/document/merge/field-rules.ts';
-import type { MovedField } from '../../../core/document/merge/renamed-fields.ts';
 import { invalidCallError } from '../client-errors.ts';
 import type { CouchQuery } from '../live/live-query.ts';
 import type { Call, Settings } from '../types/client-types.ts';
 import { differingNames, isSameValue } from './document-differences.ts';
 import type { DatabaseNameAndCallExecutor } from './document-lists.ts';
 import { findMovedFields } from './moved-fields.ts';
+import { claimOf, isWithinLimits, type UpgradeClaim, type WriteShapes } from './upgrade-claims.ts';
 import { runUpgrade, unstableUpgradeError } from './upgrade-function.ts';
 
 type Upgrade = (document: never) => unknown;
 
-/** What a request sends for its documents. */
-export interface StoredWrites {
-  /** The JSON to store for each document, or the error for which it cannot be written. */
-  readonly texts: readonly PromiseSettledResult<string>[];
-  readonly query: { readonly moved_fields?: string };
-}
-
-interface StoredWrite {
+/** The JSON to store for a document, and what the node has to know of it. */
+export interface StoredWrite {
   readonly text: string;
-  /** Undefined for a deletion, a design document and a local one. */
-  readonly moved?: readonly MovedField[];
-  /** Those of `moved` whose new field the write changes. */
-  readonly written?: readonly MovedField[];
+  readonly claim?: UpgradeClaim | undefined;
 }
 
 const rememberedLengthMax = 1_000_000;
@@ -103,29 +94,45 @@ export class DocumentUpgrader {
     this.#hasWarned = true;
   }
 
-  /** Reads the revisions that these writes replace. A write that has no such revision stays as it is. */
-  async storedWritesOf(texts: readonly string[], left: () => Call): Promise<StoredWrites> {
+  /**
+   * Reads the revisions that these writes replace. A write that has no such revision stays as it is.
+   * Each promise may reject with RequestError 400 `not_upgraded`.
+   */
+  async storedWritesOf(texts: readonly string[], left: () => Call): Promise<Promise<StoredWrite>[]> {
     const documents = texts.map((text) => this.#target.calls.parse<JsonObject>(text));
     const bases = await this.#readBases(
       documents.filter((each) => isUpgradable(each) && each._rev),
       left,
     );
-    const outcomes = await Promise.allSettled(
-      documents.map((next, at): StoredWrite | Promise<StoredWrite> => {
-        const text = texts[at]!;
-        return isUpgradable(next) ? this.#storedWriteOf(bases.get(revisionKeyOf(next)), [next, text], left) : { text };
-      }),
-    );
-    return {
-      texts: outcomes.map((each) => (each.status === 'fulfilled' ? { ...each, value: each.value.text } : each)),
-      query: queryOf(outcomes.flatMap((each) => (each.status === 'fulfilled' ? each.value : []))),
-    };
+    return documents.map(async (next, at) => {
+      const text = texts[at]!;
+      // A node may choose the id.
+      if (!isJsonObject(next) || !isUpgradable({ _id: 'new', ...next })) return { text };
+      const base = bases.get(revisionKeyOf(next));
+      if (base === undefined) return { text, claim: this.claimOfWhole(next) };
+      const seen = this.#upgradedCopyOf(base);
+      const form = isSameValue(base, seen) ? next : await this.#storedFormOf(base, seen, next, left);
+      const claim = this.#claimOf(base, [base, seen, next, form]);
+      return { text: form === next ? text : this.#target.calls.stringify(form), claim };
+    });
   }
 
-  /** For a write that stores this document whole. */
-  queryOfWhole(document: object): StoredWrites['query'] {
-    const moved = this.#movedFieldsOf(document as JsonObject);
-    return queryOf([{ moved, written: moved }]);
+  /** For a write whose every field is the program's. */
+  claimOfWhole(document: JsonObject): UpgradeClaim | undefined {
+    return this.#claimOf(document, [{}, {}, document, document]);
+  }
+
+  /** @throws RequestError 400 `not_upgraded` */
+  #claimOf(probed: JsonObject, shapes: WriteShapes): UpgradeClaim | undefined {
+    const claim = claimOf(
+      findMovedFields(probed, this.#upgrade as never, (each) => this.#copyOf(each)),
+      shapes,
+    );
+    if (claim === undefined || isWithinLimits(claim)) return claim;
+    this.#refuse(
+      `\`upgrade\` changes more fields of "${probed._id}" than a client can tell a node, so a concurrent edit could be lost.`,
+    );
+    return undefined;
   }
 
   async #readBases(documents: readonly JsonObject[], left: () => Call): Promise<ReadonlyMap<string, JsonObject>> {
@@ -144,25 +151,8 @@ export class DocumentUpgrader {
     return new Map([...bases, ...found].map((base) => [revisionKeyOf(base), base]));
   }
 
-  async #storedWriteOf(
-    base: JsonObject | undefined,
-    [next, text]: readonly [JsonObject, string],
-    left: () => Call,
-  ): Promise<StoredWrite> {
-    const moved = this.#movedFieldsOf(base ?? next);
-    if (base === undefined) return { text, moved, written: moved };
-    const isCurrent = isSameValue(base, this.#upgradedCopyOf(base));
-    const form = isCurrent ? next : await this.#storedFormOf(base, next, left);
-    const written = moved.filter(({ to }) => !isSameValue(base[to], form[to]));
-    return { text: isCurrent ? text : this.#target.calls.stringify(form), moved, written };
-  }
-
-  #movedFieldsOf(document: JsonObject): MovedField[] {
-    return findMovedFields(document, this.#upgrade as never, (each) => this.#copyOf(each));
-  }
-
-  async #storedFormOf(base: JsonObject, next: JsonObject, left: () => Call): Promise<JsonObject> {
-    const [seen, wanted] = [this.#upgradedCopyOf(base), this.#upgradedCopyOf(next)];
+  async #storedFormOf(base: JsonObject, seen: JsonObject, next: JsonObject, left: () => Call): Promise<JsonObject> {
+    const wanted = this.#upgradedCopyOf(next);
     if (!isSameValue(seen, this.#upgradedCopyOf(seen))) throw unstableUpgradeError(base._id);
     await this.#refuseMovedCounts([...changedCountPaths(base, seen, next)], left);
     const errorsOf = (form: JsonObject) => {
@@ -204,30 +194,6 @@ export class DocumentUpgrader {
     const { calls } = this.#target;
     return calls.parse(calls.stringify(document as object));
   }
-}
-
-/** @throws the error of the first document that cannot be written */
-export function textsOrThrow({ texts }: StoredWrites): string[] {
-  return texts.map((text) => {
-    if (text.status === 'rejected') throw text.reason;
-    return text.value;
-  });
-}
-
-/** The parameter holds for all documents of a request. So a field counts as renamed only if the upgrade renames it in each of them. */
-function queryOf(writes: readonly Omit<StoredWrite, 'text'>[]): StoredWrites['query'] {
-  const keyOf = ({ from, to }: MovedField) => JSON.stringify([from, to]);
-  const written = new Map(writes.flatMap((write) => write.written ?? []).map((field) => [keyOf(field), field]));
-  if (written.size === 0) return {};
-  const renamed = writes.flatMap(({ moved }) =>
-    moved ? new Set(moved.filter(({ isRename }) => isRename).map(keyOf)) : [],
-  );
-  const fields = Array.from(written, ([key, { from, to }]) => ({
-    from,
-    to,
-    rename: renamed.every((each) => each.has(key)),
-  }));
-  return { moved_fields: JSON.stringify(fields) };
 }
 
 function isUpgradable(document: unknown): document is JsonObject {

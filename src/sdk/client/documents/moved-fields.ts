@@ -23,8 +23,10 @@ type Copy = (document: JsonObject) => JsonObject;
 interface Trial {
   readonly stored: JsonObject;
   readonly upgraded: JsonObject;
-  /** Undefined if the upgrade throws. `watch` gives it a stand-in for the document. */
-  readonly tried: (document: JsonObject, watch?: Copy) => JsonObject | undefined;
+  /** Undefined if the upgrade throws. */
+  readonly tried: (document: JsonObject) => JsonObject | undefined;
+  /** The paths that the upgrade asks for in a document. */
+  readonly readsIn: (document: JsonObject) => Path[];
 }
 
 /** As many as the version vectors of an object remember. Each costs at least two calls of the upgrade. */
@@ -32,76 +34,92 @@ const triedFieldsMax = 250;
 /** An upgrade may take only one type, or ask only whether a value is true. */
 const madeUpValues = ['?', 0, true, ['?']];
 
+const isOrdinary = (name: string) => name[0] !== '_';
 const copyByJson: Copy = (document) => JSON.parse(JSON.stringify(document));
 const withValue = (document: JsonObject, path: Path, value: unknown) =>
   buildDocumentFromFieldPaths([[path, value]], document);
 
-/** The old fields that have been checked for the warning. */
-const checkedNames = new Set<string>();
+/** The old fields that have been checked for the warning, each with the source of its upgrade. */
+const checkedFields = new Set<string>();
 
 /** @param copy gives a document as it would be stored */
 export function findMovedFields(stored: JsonObject, upgrade: Upgrade, copy = copyByJson): MovedField[] {
-  const tried: Trial['tried'] = (document, watch = (each) => each) => {
-    try {
-      const given = copy(document);
-      return copy(runUpgrade(upgrade, given, watch(given)));
-    } catch {
-      // An upgrade need not cope with a made-up value.
-      return undefined;
-    }
+  const tried = (document: JsonObject) => unlessThrown(() => copy(runUpgrade(upgrade, copy(document))));
+  const readsIn = (document: JsonObject) => {
+    const paths: Path[] = [];
+    unlessThrown(() => upgrade(withWatchedReads(copy(document), [], (path) => paths.push(path))));
+    return paths;
   };
   const upgraded = tried(stored);
   if (upgraded === undefined) return [];
-  const moved = movedFieldsIn({ stored, tried, upgraded });
-  for (const { from } of moved) {
-    const name = formatFieldPath(from);
-    if (valueAtFieldPath(stored, from) === undefined || checkedNames.has(name) || checkedNames.size >= triedFieldsMax)
-      continue;
-    checkedNames.add(name);
-    if (!movedFieldsIn({ stored: upgraded, tried, upgraded }).some((each) => each.from[0] === from[0]))
-      warnOfUnknownField(name);
-  }
+  const trial = { readsIn, stored, tried, upgraded };
+  const moved = movedFieldsIn(trial);
+  for (const { from } of moved)
+    if (valueAtFieldPath(stored, from) !== undefined) warnIfUnknownLater(from, upgrade, trial);
   return moved;
 }
 
-function warnOfUnknownField(name: string): void {
+/** An upgrade need not cope with a made-up document. */
+function unlessThrown<Result>(work: () => Result): Result | undefined {
+  try {
+    return work();
+  } catch {
+    return undefined;
+  }
+}
+
+function warnIfUnknownLater(from: Path, upgrade: Upgrade, trial: Trial): void {
+  const name = formatFieldPath(from);
+  if (checkedFields.size >= triedFieldsMax || checkedFields.has(`${name} ${upgrade}`)) return;
+  checkedFields.add(`${name} ${upgrade}`);
+  if (movedFieldsIn({ ...trial, stored: trial.upgraded }).some((each) => each.from[0] === from[0])) return;
   console.warn(
     `Tercet cannot tell from an upgraded document that \`upgrade\` moves "${name}", so an old app's "${name}" may hide a concurrent value or be ignored. Read it from the argument itself, and let any value of it win: ({ name, ...item }) => ({ ...item, title: name ?? item.title })`,
   );
 }
 
 function movedFieldsIn(trial: Trial): MovedField[] {
-  const { stored, tried, upgraded } = trial;
+  const { readsIn, stored, upgraded } = trial;
   const missing = new Map<string, Path>();
-  const note = (path: Path) => {
-    // Objects get these from their prototype, and the copy of a result asks for `toJSON` and `then`.
-    const isBuiltIn = path.some((name) => name in Object.prototype || /^(toJSON|then)$/.test(name));
-    const isMissing = (valueAtFieldPath(upgraded, path) ?? null) === null;
-    if (isMissing && !isBuiltIn && path[0]![0] !== '_' && missing.size < triedFieldsMax)
-      missing.set(JSON.stringify(path), path);
+  const note = (paths: readonly Path[]) => {
+    for (const path of paths) {
+      const isField = isOrdinary(path[0]!) && !path.some((name) => name in Object.prototype);
+      if (isField && valueAtFieldPath(upgraded, path) === undefined && missing.size < triedFieldsMax)
+        missing.set(JSON.stringify(path), path);
+    }
   };
-  const noteReadsIn = (document: JsonObject) => tried(document, (given) => withWatchedReads(given, [], note));
-  for (const name of Object.keys(stored)) note([name]);
-  noteReadsIn(stored);
-  // An object that the upgrade adds may get an old field too.
-  if (!isSameValue(stored, upgraded)) noteReadsIn(upgraded);
+  const read = readsIn(stored);
+  note([...read, ...Object.keys(stored).map((name) => [name])]);
+  // An old app may write into an object that the upgrade adds, or put an object in the place of a null.
+  const objects = read.filter((path) => valueAtFieldPath(upgraded, path) === null).map((path) => [path, {}] as const);
+  if (objects.length > 0 || !isSameValue(stored, upgraded))
+    note(readsIn(buildDocumentFromFieldPaths(objects, upgraded)));
   const moved: MovedField[] = [];
+  const idle: Path[] = [];
   for (const from of missing.values()) {
     if (moved.some((each) => each.from.every((name, at) => name === from[at]))) continue;
     const found = movesOf(from, trial);
-    moved.push(...found);
+    moved.push(...(found ?? []));
+    if (found?.length === 0) idle.push(from);
     // The upgrade may take a value out of an object of this name. The loop goes on with those paths.
-    if (found.length === 0) noteReadsIn(withValue(upgraded, from, {}));
+    if (!found?.length) note(readsIn(withValue(upgraded, from, {})));
   }
-  return moved;
+  // The upgrade may need several old fields together, such as a first and a last name.
+  const all = buildDocumentFromFieldPaths(
+    idle.map((path) => [path, '?']),
+    upgraded,
+  );
+  for (const from of idle.length > 1 ? idle : [])
+    moved.push(...namesHiddenBy(from, '?', all, trial).map((to) => ({ from, to, isRename: false })));
+  return moved.filter(({ to }) => isOrdinary(to));
 }
 
-function movesOf(from: Path, trial: Trial): MovedField[] {
+/** Undefined for an optional field of today's shape. */
+function movesOf(from: Path, trial: Trial): MovedField[] | undefined {
   const { stored, tried, upgraded } = trial;
   const marker = [{ from }];
   const probed = tried(withValue(upgraded, from, marker));
-  // An optional field of today's shape stays.
-  if (probed && valueAtFieldPath(probed, from) !== undefined) return [];
+  if (probed && valueAtFieldPath(probed, from) !== undefined) return undefined;
   const to = Object.keys({ ...probed }).find((name) => isSameValue(probed![name], marker));
   if (to !== undefined && isRename(from, to, marker, trial)) return [{ from, to, isRename: true }];
   const hidden = [
@@ -134,16 +152,16 @@ function namesHiddenBy(from: Path, value: unknown, document: JsonObject, { tried
 }
 
 function withWatchedReads(object: JsonObject, path: Path, onRead: (path: Path) => void): JsonObject {
-  return new Proxy(object, {
-    get(target, name) {
-      const value = Reflect.get(target, name);
-      if (typeof name !== 'string') return value;
-      onRead([...path, name]);
-      return isJsonObject(value) ? withWatchedReads(value, [...path, name], onRead) : value;
-    },
-    has(target, name) {
+  const watch =
+    <Result>(read: (target: JsonObject, name: PropertyKey) => Result) =>
+    (target: JsonObject, name: PropertyKey) => {
       if (typeof name === 'string') onRead([...path, name]);
-      return Reflect.has(target, name);
-    },
-  });
+      return read(target, name);
+    };
+  const get = (target: JsonObject, name: PropertyKey) => {
+    const value = Reflect.get(target, name);
+    return isJsonObject(value) ? withWatchedReads(value, [...path, String(name)], onRead) : value;
+  };
+  const [has, getOwnPropertyDescriptor] = [watch(Reflect.has), watch(Reflect.getOwnPropertyDescriptor)];
+  return new Proxy(object, { get: watch(get), has, getOwnPropertyDescriptor });
 }

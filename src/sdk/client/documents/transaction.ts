@@ -9,7 +9,7 @@ import { idAndRevisionOf } from '../input/id-and-revision.ts';
 import { documentUrlPath } from '../requests/url-paths.ts';
 import { awaitWithDeadline, nextTask } from '../requests/waiting.ts';
 import type { Doc, Transaction, WriteOptions, Written } from '../types/client-types.ts';
-import { type DocumentUpgrader, textsOrThrow } from './document-upgrader.ts';
+import type { DocumentUpgrader } from './document-upgrader.ts';
 import { backOffAfterConflict, type DocumentWriteQueue } from './document-write-queue.ts';
 import {
   buildReceipt,
@@ -18,6 +18,7 @@ import {
   lookUpReceipt,
   type TransactionReceipt,
 } from './transaction-receipts.ts';
+import { requestPartsOf } from './upgrade-claims.ts';
 
 interface TransactionRun<Body, Result> extends KeyedCall, Pick<WriteOptions, 'ack'> {
   readonly writeQueue: DocumentWriteQueue;
@@ -78,18 +79,17 @@ async function attempt<Body, Result>(run: TransactionRun<Body, Result>): Promise
     ...edit,
     _rev: edit._rev || reads.get(edit._id) || undefined,
   }));
-  const stored = await upgrader?.storedWritesOf(
-    docs.map((edit) => calls.stringify(edit)),
-    left,
-  );
-  if (stored) docs = textsOrThrow(stored).map((text) => calls.parse(text));
+  const texts = upgrader ? docs.map((edit) => calls.stringify(edit)) : [];
+  const stored = await Promise.all((await upgrader?.storedWritesOf(texts, left)) ?? []);
+  if (upgrader) docs = stored.map(({ text }) => calls.parse(text));
+  const claims = requestPartsOf(stored.map(({ claim }) => claim));
   if (outcome.status === 'fulfilled' && lookup)
     docs.push(buildReceipt(run, lookup.id, { namedIds, result: outcome.value }));
-  const body = { reads: Object.fromEntries(reads), docs };
+  const body = { reads: Object.fromEntries(reads), docs, ...claims.body };
   const request = { ...left(), database, path: '/_transact', body };
   let written: readonly Written[] = [];
   try {
-    if (docs.length > 0) written = await calls.json({ ...request, query: { ack, ...stored?.query }, write: 'keyed' });
+    if (docs.length > 0) written = await calls.json({ ...request, query: { ack, ...claims.query }, write: 'keyed' });
     // Several reads may be of different times, so even an error of `work` counts only if they hold together.
     else if (reads.size > 1) await calls.json(request);
   } catch (error) {

@@ -17,17 +17,10 @@ export function declaredUpgradeOf<Document>(
   return definition?.upgrade as Upgrade<Document> | undefined;
 }
 
-/**
- * A function that lists the fields of its result leaves out those with an underscore. They stay, or the next write would delete the attachments.
- * @param given stands for the document in the call
- */
-export function runUpgrade<Document extends object>(
-  upgrade: Upgrade<Document>,
-  document: Document,
-  given = document,
-): Document {
+/** A function that lists the fields of its result leaves out those with an underscore. They stay, or the next write would delete the attachments. */
+export function runUpgrade<Document extends object>(upgrade: Upgrade<Document>, document: Document): Document {
   const reserved = Object.entries(document).filter(([name]) => name[0] === '_');
-  const result: Document & { then?: unknown } = upgrade(given) ?? document;
+  const result: Document & { then?: unknown } = upgrade(document) ?? document;
   if (typeof result.then === 'function') throw new TypeError('`upgrade` must not be async.');
   return reserved.every(([name]) => name in result) ? result : { ...Object.fromEntries(reserved), ...result };
 }

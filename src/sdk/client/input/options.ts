@@ -37,8 +37,9 @@ export function checkCallOptions(options: object | undefined, names = ''): void 
 /** An `app` without a number as its `version` is a field of the program's own. */
 export function parseAppOption({ app }: Pick<ClientOptions, 'app'>): AppVersion | undefined {
   if (typeof app?.version !== 'number') return undefined;
-  const { databases, name = '', perUser, templates, version } = app;
-  if (isAppName(name) && isAppVersion(`${version}`)) return { name, version, databases, perUser, templates };
+  const { databases, name = '', perUser, perUserPrefix, templates, version } = app;
+  if (isAppName(name) && isAppVersion(`${version}`))
+    return { name, version, databases, perUser, perUserPrefix, templates };
   throw new TypeError(`\`app\` needs a name of ${appNameRule}, and a whole number from 1 as its version.`);
 }
 

@@ -10,6 +10,7 @@ import { isEndOfSide } from '../../../storage/database/admission/ends-of-sides.t
 import type { Database } from '../../../storage/database/database.ts';
 import type { AttachmentEdit, DocumentEdit, ReplicatedRevision } from '../../../storage/database/model.ts';
 import { parseRevisionOrigin, withForeignOrigin } from '../../../storage/database/writing/foreign-origin.ts';
+import { parseClaimedUpgrade } from '../../operations/claimed-upgrades.ts';
 import { validateDesignDocument } from '../../operations/design-document.ts';
 import { authorizeReplicatedWrite, isReadOnlyUser } from '../../operations/document-access.ts';
 import { idempotencyKeyOf } from '../../operations/idempotency.ts';
@@ -118,7 +119,12 @@ async function writeAll(exchange: HttpExchange, database: Database, body: JsonOb
     );
   }
   for (const result of expanded?.refused ?? []) rows.push({ kind: 'finished', result });
-  const results = await writeRows(exchange, database, { rows, newEdits }, replicationMetadataOf(request, expanded));
+  const results = await writeRows(
+    exchange,
+    database,
+    { rows, newEdits, upgrades: body.upgrades ?? exchange.upgrades },
+    replicationMetadataOf(request, expanded),
+  );
   countLimitRefusals(exchange, results);
   const hasFailed = !newEdits && results.some((result) => result.kind === 'failed');
   const named = hasFailed ? revisionsNamed(documents as JsonObject[]) : undefined;
@@ -164,7 +170,11 @@ function allOrNothingErrorRow(row: Row): object {
 async function writeRows(
   exchange: HttpExchange,
   database: Database,
-  { rows, newEdits }: { readonly rows: readonly Row[]; readonly newEdits: boolean },
+  {
+    rows,
+    newEdits,
+    upgrades,
+  }: { readonly rows: readonly Row[]; readonly newEdits: boolean; readonly upgrades: unknown },
   metadata: ReplicationMetadata,
 ): Promise<RowResult[]> {
   const prepared: PreparedRow[] = new Array(rows.length);
@@ -185,7 +195,9 @@ async function writeRows(
       if (pause !== undefined) await pause;
     }
     await preparing.allDone();
-    return newEdits ? await edit(exchange, database, prepared) : await insert(exchange, database, prepared, metadata);
+    return newEdits
+      ? await edit(exchange, database, prepared, upgrades)
+      : await insert(exchange, database, prepared, metadata);
   } catch (cause) {
     await preparing.allDone().catch(() => undefined);
     // `_local` documents are written before all others, so the request may have changed something already.
@@ -282,6 +294,7 @@ async function edit(
   exchange: HttpExchange,
   database: Database,
   prepared: readonly PreparedRow[],
+  upgrades: unknown,
 ): Promise<RowResult[]> {
   const edits: DocumentEdit[] = [];
   let requestKey: string | undefined;
@@ -289,7 +302,10 @@ async function edit(
     if (row.kind !== 'ready') continue;
     const { attachments, incoming } = row;
     requestKey ??= idempotencyKeyOf(exchange);
-    edits.push(buildDocumentEdit(exchange, incoming, incoming.parsed.revision, attachments, { index, requestKey }));
+    const upgrade = parseClaimedUpgrade(upgrades, index);
+    edits.push(
+      buildDocumentEdit(exchange, incoming, incoming.parsed.revision, attachments, { index, requestKey }, upgrade),
+    );
     const pause = yieldIfTimeSliceOver(exchange.tenant);
     if (pause !== undefined) await pause;
   }

@@ -21,6 +21,7 @@ import type { ConflictSummary } from '../../../storage/database/conflicts/confli
 import type { ConflictListRow } from '../../../storage/database/conflicts/conflict-list.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { AttachmentEdit } from '../../../storage/database/model.ts';
+import { parseClaimedUpgrade } from '../../operations/claimed-upgrades.ts';
 import { validateDesignDocument } from '../../operations/design-document.ts';
 import { writeEditsIdempotently } from '../../operations/idempotent-writes.ts';
 import {
@@ -131,7 +132,8 @@ export async function handleResolveConflict(exchange: HttpExchange, database: Da
     kept === undefined
       ? await mergedContent(exchange, database, id, requireJsonObject(merged, '`merged` must be a document'))
       : await keptContent(exchange, database, id, kept);
-  const edit = { ...buildDocumentEdit(exchange, incoming, base, attachments), sides };
+  const upgrade = parseClaimedUpgrade(exchange.upgrades);
+  const edit = { ...buildDocumentEdit(exchange, incoming, base, attachments, undefined, upgrade), sides };
   const [outcome] = await writeEditsIdempotently(exchange, database, [edit]);
   const rev = writtenRevisionOrThrow(outcome);
   const undo = { keep: base, sides: [rev] };

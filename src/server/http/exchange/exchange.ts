@@ -6,7 +6,6 @@
 import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
-import type { MovedField } from '../../../core/document/merge/renamed-fields.ts';
 import { failure, type TercetError } from '../../../core/errors/errors.ts';
 import type { SessionPosition } from '../../../core/replication/session-positions.ts';
 import type { AuditTrail } from '../../../core/runtime/audit-trail.ts';
@@ -18,7 +17,7 @@ import type { DocumentReader } from '../../../storage/database/reading/overlay-r
 import type { DatabaseWriteOptions } from '../../../storage/database/writing/write-path.ts';
 import type { Caller } from '../../operations/caller.ts';
 import {
-  movedFieldsQueryParameter,
+  jsonQueryParameter,
   parseQueryString,
   type QueryParameters,
   retryAgeQueryParameter,
@@ -194,7 +193,7 @@ export abstract class ClientExchange implements Caller {
   audit: AuditTrail | undefined;
   #signal: AbortSignal | undefined;
   #admitter: ParsedMemoryAdmitter | undefined;
-  #movedFields: readonly MovedField[] | undefined;
+  #upgrades: unknown;
 
   /** @throws TercetError `bad_request` for a target that cannot be understood */
   constructor(shared: HttpServerState, { headers, method, url }: Pick<ClientExchange, 'headers' | 'method' | 'url'>) {
@@ -256,10 +255,10 @@ export abstract class ClientExchange implements Caller {
     return clock.now() - (clock.monotonic() - this.startedAtMs) - ageMs;
   }
 
-  get movedFields(): readonly MovedField[] | undefined {
-    // Each document of a bulk request asks.
-    this.#movedFields ??= movedFieldsQueryParameter(this.query);
-    return this.#movedFields;
+  get upgrades(): unknown {
+    // Each document of a request asks.
+    this.#upgrades ??= jsonQueryParameter(this.query, 'upgrades');
+    return this.#upgrades;
   }
 
   get hasShortArguments(): boolean {

@@ -2,10 +2,8 @@
 
 import { limits } from '../../../core/config/config.ts';
 import { exactNumbersToDoubles } from '../../../core/document/json/exact-number.ts';
-import { isJsonObject, type JsonObject } from '../../../core/document/json/json-values.ts';
 import { parseLosslessJson, stringifyLosslessJson } from '../../../core/document/json/lossless-json.ts';
 import { JsonParseError } from '../../../core/document/json/lossless-json-parser.ts';
-import type { MovedField } from '../../../core/document/merge/renamed-fields.ts';
 import { failure } from '../../../core/errors/errors.ts';
 
 /** Every value as it would stand in a URL: JSON parameters as JSON text, all others as plain text. */
@@ -107,23 +105,6 @@ export function retryAgeQueryParameter(query: QueryParameters): number | undefin
     'query_parse_error',
     '`retry_age_ms` needs `retry=true`, and is the milliseconds since the first attempt: 0 to a year.',
   );
-}
-
-const movedFieldsMax = 256;
-
-export function movedFieldsQueryParameter(query: QueryParameters): MovedField[] | undefined {
-  const given = jsonQueryParameter(query, 'moved_fields');
-  if (given === undefined) return undefined;
-  const form = `\`moved_fields\` is a list of up to ${movedFieldsMax} entries like {"from": ["name"], "to": "title", "rename": true}.`;
-  if (!Array.isArray(given) || given.length > movedFieldsMax) throw failure('query_parse_error', form);
-  return given.map((entry) => {
-    const { from, rename = false, to } = isJsonObject(entry) ? entry : ({} as JsonObject);
-    const isPath = Array.isArray(from) && from.length > 0 && from.every((name) => typeof name === 'string');
-    if (!isPath || typeof to !== 'string' || typeof rename !== 'boolean') throw failure('query_parse_error', form);
-    if (from[0]!.startsWith('_') || to.startsWith('_'))
-      throw failure('query_parse_error', '`moved_fields` names no field that begins with an underscore.');
-    return { from, to, isRename: rename };
-  });
 }
 
 const parsedKeys = new WeakMap<QueryParameters, readonly unknown[]>();

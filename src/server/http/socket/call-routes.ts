@@ -32,11 +32,11 @@ const found: SocketAnswer = { status: 200, headers: [] };
 
 export const socketRoutes: Readonly<Record<SocketOperationName, SocketRoute>> = {
   read: { level: 'document', parameters: [...ofReads, 'conflicts'], run: read },
-  write: { level: 'document', parameters: [...ofWrites, 'if_changed', 'moved_fields'], run: write },
+  write: { level: 'document', parameters: [...ofWrites, 'if_changed', 'upgrades'], run: write },
   delete: { level: 'document', parameters: [...ofWrites, 'rev', 'sides'], run: remove },
   patch: { level: 'document', parameters: ofWrites, run: patch },
   find: { level: 'list', parameters: ofReads, run: find },
-  transact: { level: 'list', parameters: [...ofWrites, 'moved_fields'], run: transact },
+  transact: { level: 'list', parameters: [...ofWrites, 'upgrades'], run: transact },
 };
 
 async function read(call: SocketCall, database: Database): Promise<SocketAnswer> {

@@ -19,6 +19,7 @@
 import { contentTypeLengthMax } from '../../../core/document/attachment-input.ts';
 import type { RevisionPath } from '../../../core/document/document.ts';
 import { generationOf, revisionDigestOf } from '../../../core/document/graph/revision.ts';
+import type { ClaimedUpgrade } from '../../../core/document/merge/claimed-upgrade.ts';
 import { failure, type TercetError } from '../../../core/errors/errors.ts';
 import type { QuotaUsage } from '../../../core/overview/refusals.ts';
 import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
@@ -54,6 +55,9 @@ export interface StorageQuotaReservation extends BlobQuotaReservation {
   release(): void;
 }
 
+/** The version vector of a field that is written for the first time. */
+const versionVectorBytes = 128;
+
 interface Measurable {
   readonly id: string;
   readonly body: Uint8Array;
@@ -61,6 +65,7 @@ interface Measurable {
   readonly path?: RevisionPath | undefined;
   readonly parents?: readonly string[] | undefined;
   readonly marks?: string | undefined;
+  readonly upgrade?: ClaimedUpgrade | undefined;
 }
 
 interface StorageQuotaHost {
@@ -346,10 +351,10 @@ export class StorageQuota {
   }
 
   /** A device chooses the field versions that it sends. Those of a deletion must count less than the leaf that it ends. */
-  #inflatesFieldVersions({ marks: fieldVersions = '' }: Measurable, leaf: DocumentRevision): boolean {
+  #inflatesFieldVersions(write: Measurable, leaf: DocumentRevision): boolean {
     const before = this.#host.database.fieldVersionsOf(leaf)?.length ?? 0;
     const leafBytes = (1 + leaf.attachments.length) * revisionRecordBytes + leaf.body.length + before;
-    return Buffer.byteLength(fieldVersions) * deletedFieldVersionsWeight > leafBytes;
+    return chosenFieldVersionBytesOf(write) * deletedFieldVersionsWeight > leafBytes;
   }
 
   /** @throws TercetError `quota_exceeded` */
@@ -472,9 +477,11 @@ function replaces(write: Write, { revision }: DocumentRevision): boolean {
 }
 
 /** At most what a write adds, without the contents of its attachments. */
-function bytesOf({ attachments, body, id, marks: fieldVersions, parents = [], path }: Measurable): number {
+function bytesOf(write: Measurable): number {
+  const { attachments, body, id, marks: fieldVersions, parents = [], path, upgrade } = write;
   let bytes = recordBytes + Buffer.byteLength(id) * copiesOfId + body.length;
-  if (fieldVersions !== undefined) bytes += recordBytes + Buffer.byteLength(id) + Buffer.byteLength(fieldVersions);
+  if (fieldVersions !== undefined || upgrade)
+    bytes += recordBytes + Buffer.byteLength(id) + chosenFieldVersionBytesOf(write);
   for (const revision of parents.concat(path?.ids ?? [])) bytes += revisionBytes + revision.length;
   for (const { contentType, name } of attachments) {
     // A stub does not name its content type, which is stored again with it.
@@ -482,6 +489,13 @@ function bytesOf({ attachments, body, id, marks: fieldVersions, parents = [], pa
     bytes += recordBytes + Buffer.byteLength(JSON.stringify(name)) + typeBytes;
   }
   return bytes;
+}
+
+/** The field versions that a device sends, or those that a client's claim adds for fields that the body lacks. */
+function chosenFieldVersionBytesOf({ marks: fieldVersions = '', upgrade }: Measurable): number {
+  if (upgrade === undefined) return Buffer.byteLength(fieldVersions);
+  const names = [...upgrade.moved.map(({ from }) => from), ...upgrade.replaced].flat();
+  return Buffer.byteLength(JSON.stringify(names)) + names.length * versionVectorBytes;
 }
 
 function localBytes(id: string, body: Uint8Array | undefined): number {

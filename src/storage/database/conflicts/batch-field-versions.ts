@@ -20,6 +20,7 @@ import {
 } from '../../../core/document/graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../../../core/document/graph/tree-projection.ts';
 import { clockSkewMsMax, editTimeOfHlcStamp, type HlcStamp } from '../../../core/document/hlc-stamp.ts';
+import type { ClaimedUpgrade } from '../../../core/document/merge/claimed-upgrade.ts';
 import { fieldVersionsOfCreation } from '../../../core/document/merge/creation-links.ts';
 import { FieldWriteIdAllocator, type FieldWriteIdOptions } from '../../../core/document/merge/edit-field-versions.ts';
 import {
@@ -77,23 +78,30 @@ export function documentHistoryInWriteBatch(
 export function fieldVersionsForNewEdit(
   batch: WriteBatch,
   grown: Grown,
-  { digest, follows, isRepeatable, isValidated, moved }: FieldWriteIdOptions,
+  {
+    digest,
+    follows,
+    isRepeatable,
+    isValidated,
+    upgrade,
+  }: FieldWriteIdOptions & { readonly upgrade?: ClaimedUpgrade | undefined },
 ): string | undefined {
-  if (moved) batch.spend(moved.length * writeCostWeights.versionedField);
-  if (moved && batch.keepsFieldVersions && generationOf(grown.revision) === 1) {
-    const cost = preciseCostOfVersioning(grown.record);
-    batch.spend(Math.min(cost, versioningCostMax));
-    return cost > versioningCostMax ? undefined : fieldVersionsOfCreation(grown.revision, grown.record, moved, digest);
+  const { record, revision } = grown;
+  if (upgrade && batch.keepsFieldVersions) {
+    // The upgrade is a second comparison, and each name on a moved path copies the vectors of an object.
+    const cost = preciseCostOfVersioning(record);
+    const names = upgrade.moved.reduce((sum, { from }) => sum + from.length, 0);
+    batch.spend(Math.min(cost, versioningCostMax) + names * writeCostWeights.movedName);
+    if (generationOf(revision) === 1)
+      return cost > versioningCostMax ? undefined : fieldVersionsOfCreation(revision, record, upgrade.moved, digest);
   }
   return withinBudget(batch, grown, digest, (history) =>
-    fieldVersionsForLocalEdit(history, grown.revision, {
-      digest,
-      follows,
-      isRepeatable,
-      isValidated,
-      moved,
-      runs: writeIds,
-    }),
+    fieldVersionsForLocalEdit(
+      history,
+      revision,
+      { digest, follows, isRepeatable, isValidated, runs: writeIds },
+      upgrade,
+    ),
   );
 }
 

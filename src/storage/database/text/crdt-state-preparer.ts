@@ -122,7 +122,7 @@ export function* attachCrdtPreparerToEdits(
       passed,
       sides,
       firstAttemptMs: edit.firstAttemptMs,
-      moved: edit.moved,
+      upgrade: edit.upgrade,
       patch: edit.patch,
       states,
     };

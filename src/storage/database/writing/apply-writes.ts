@@ -154,7 +154,7 @@ export function applyDocumentEdit(batch: WriteBatch, edit: DocumentEdit, setting
     digest: settings.digest,
     isRepeatable: isRepeatableEdit(batch, edit),
     follows: edit.follows,
-    moved: edit.moved,
+    upgrade: edit.upgrade,
     isValidated: edit.passed !== undefined,
   };
   const fieldVersions = fieldVersionsForNewEdit(batch, { head, graph: grown.graph, revision, record }, author);

@@ -11,11 +11,10 @@
  * The parents of a merge stay behind. Derived tombstones end its other sides, and its field versions say what it has seen.
  */
 
-import { generationOf } from '../../../core/document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../../core/document/graph/tree-projection.ts';
 import { type HlcStamp, parseHlcStamp, parseHlcStampAuthor } from '../../../core/document/hlc-stamp.ts';
 import { isJsonObject } from '../../../core/document/json/json-values.ts';
-import { checkedFieldVersionsOfCreation } from '../../../core/document/merge/creation-links.ts';
+import { checkedIfOfCreation } from '../../../core/document/merge/creation-links.ts';
 import { fieldVersionsLengthMax } from '../../../core/document/merge/field-versions.ts';
 import type { Database } from '../database.ts';
 import type { DocumentRevision, ReplicatedRevision } from '../model.ts';
@@ -53,10 +52,7 @@ export function withForeignOrigin(
   origin: RevisionOrigin | undefined,
 ): ReplicatedRevision {
   if (origin === undefined || !exchangesOrigins(target.resolver())) return revision;
-  const fieldVersions =
-    generationOf(revision.revision) > 1
-      ? origin.marks
-      : checkedFieldVersionsOfCreation(revision.revision, origin.marks, target.applySettings().digest);
+  const fieldVersions = checkedIfOfCreation(revision.revision, origin.marks, target.applySettings().digest);
   if (target.fieldRules() === undefined) return { ...revision, marks: fieldVersions };
   const user = revision.from?.user;
   const stamp = target.arrivalStamp(user);

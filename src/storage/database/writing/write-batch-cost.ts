@@ -25,6 +25,8 @@ export const writeCostWeights = {
   /** A byte and a field of a revision that is compared with another one for its field versions. */
   versionedByte: 1 / 16,
   versionedField: 12,
+  /** A name on the path of a field that an app's `upgrade` moves. */
+  movedName: 100,
   /** A byte of a long string in such a revision. */
   versionedTextByte: 1 / 96,
   /** An id is a part of several keys. */

@@ -1,0 +1,65 @@
+/**
+ * Tells a node what an app's `upgrade` does to the documents of a write (core/document/merge/claimed-upgrade.ts). Otherwise the node
+ * would take a stored part of the upgrade for the program's edit, and an old app's concurrent value would hide the program's.
+ */
+
+import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../../../core/document/json/json-values.ts';
+import type { MovedField } from '../../../core/document/merge/renamed-fields.ts';
+import { isSameValue } from './document-differences.ts';
+
+type Path = readonly string[];
+
+/** As a node takes it. */
+export interface UpgradeClaim {
+  readonly moved: readonly { readonly from: Path; readonly to: string; readonly rename: boolean }[];
+  readonly applied: readonly Path[];
+  readonly replaced: readonly Path[];
+}
+
+/** A document as it is stored, as the program has seen it, as the program has written it, and as it will be stored. */
+export type WriteShapes = readonly [base: JsonObject, seen: JsonObject, next: JsonObject, form: JsonObject];
+
+/** The limits of nodes. */
+const [fieldsMax, pathLengthMax] = [256, 8];
+/** A URL has room for so much JSON. */
+const queryLengthMax = 8_000;
+
+/** Undefined when the node needs to know nothing. */
+export function claimOf(moved: readonly MovedField[], [base, seen, next, form]: WriteShapes): UpgradeClaim | undefined {
+  const [applied, replaced]: [Path[], Path[]] = [[], []];
+  const compare = (path: Path, shapes: readonly unknown[]): void => {
+    const [before, shown, written, after] = shapes;
+    if (path[0]?.startsWith('_') || isSameValue(before, shown)) return;
+    if (path.length > 0 && isSameValue(shown, written)) {
+      if (!isSameValue(before, after)) applied.push(path);
+    } else if (isJsonObject(shown) && isJsonObject(written)) {
+      for (const name of Object.keys({ ...(isJsonObject(before) && before), ...shown }))
+        compare(
+          [...path, name],
+          shapes.map((shape) => ownFieldIfJsonObject(shape, name)),
+        );
+    } else if (shown !== undefined) replaced.push(path);
+  };
+  compare([], [base, seen, next, form]);
+  const needed = moved
+    .filter(({ to }) => !isSameValue(base[to], form[to]) || !isSameValue(seen[to], next[to]))
+    .map(({ from, isRename, to }) => ({ from, to, rename: isRename }));
+  return needed.length + applied.length + replaced.length > 0 ? { moved: needed, applied, replaced } : undefined;
+}
+
+export function isWithinLimits(claim: UpgradeClaim): boolean {
+  const lists = [claim.moved.map(({ from }) => from), claim.applied, claim.replaced];
+  const fits = (paths: readonly Path[]) =>
+    paths.length <= fieldsMax && paths.every(({ length }) => length <= pathLengthMax);
+  return lists.every(fits) && JSON.stringify([claim]).length <= queryLengthMax;
+}
+
+/** The parameter of a request, or the field of its body where a URL is too short. Earlier releases refuse that field in a transaction. */
+export function requestPartsOf(claims: readonly (UpgradeClaim | undefined)[]): {
+  readonly query?: { readonly upgrades: string };
+  readonly body?: { readonly upgrades: typeof claims };
+} {
+  if (!claims.some(Boolean)) return {};
+  const upgrades = JSON.stringify(claims);
+  return upgrades.length <= queryLengthMax ? { query: { upgrades } } : { body: { upgrades: claims } };
+}
