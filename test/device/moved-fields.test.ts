@@ -253,22 +253,8 @@ it.each(
   ].map((upgrades) => JSON.stringify(upgrades)),
 )('a node refuses upgrades=%.60s, and names the parameter', async (upgrades) => {
   const { name, remote } = await world.emptyBoard({});
-  const answer = await send('PUT', `/${name}/a?upgrades=${encodeURIComponent(upgrades)}`, {});
+  const init = { method: 'PUT', headers: { 'content-type': 'application/json' }, body: '{}' };
+  const answer = await world.fetch(`/${name}/a?upgrades=${encodeURIComponent(upgrades)}`, init);
   expect([answer.status, await answer.text()]).toEqual([400, expect.stringContaining('`upgrades`')]);
   expect(await remote.get('a')).toBeUndefined();
 });
-
-it.each([1, 250])('the quota counts the version vectors of %i moved fields', async (count) => {
-  const { name } = await world.emptyBoard({ fields: { '*': 'latest' } });
-  expect((await send('PUT', `/_node/_local/_config/database_bytes_max/${name}`, '200000')).status).toBe(200);
-  const moved = Array.from({ length: count }, (_, at) => ({ from: [`old${at}`], to: 'title' }));
-  const body = { docs: Array(50).fill({ title: 'tea' }), upgrades: Array(50).fill({ moved }) };
-  const rows = (await (await send('POST', `/${name}/_bulk_docs`, body)).json()) as { ok?: true }[];
-  const written = rows.filter(({ ok }) => ok).length;
-  if (count === 1) expect(written).toBe(50);
-  else expect(written).toBeLessThan(10);
-});
-
-function send(method: string, path: string, body: unknown) {
-  return world.fetch(path, { method, headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
-}

@@ -977,6 +977,17 @@ describe('a dishonest device', () => {
   );
 });
 
+it.each([
+  { count: 1, fitting: 50 },
+  { count: 250, fitting: 5 },
+])('a quota takes $fitting of 50 documents with $count moved fields', async ({ count, fitting }) => {
+  const { name } = await Board.open('multi-leader', { '*': 'latest' }, '');
+  await ask(admin.name, 'PUT', `_node/_local/_config/database_bytes_max/${name}`, '200000' as never);
+  const moved = Array.from({ length: count }, (_, at) => ({ from: [`old${at}`], to: 'title' }));
+  const body = { docs: Array(50).fill({ title: 'tea' }), upgrades: Array(50).fill({ moved }) };
+  expect((await json('ben', 'POST', `${name}/_bulk_docs`, body)).filter(({ ok }: Json) => ok)).toHaveLength(fitting);
+});
+
 describe.each([
   `(card) => (typeof card.memo === 'string' ? undefined : 'Needs a memo.')`,
   '(card) => void card.memo.trim()',
