@@ -188,3 +188,49 @@ it('a counter with the default 0 counts, and one that the upgrade has moved is r
   await expect(vote(moved.items)).rejects.toMatchObject({ ...refusal, writeOutcome: 'did_not_happen' });
   expect(await vote((await list({}, { likes: 10 }, by)).items)).toMatchObject({ votes: 11 });
 });
+
+/** Brings the card of one database into another, as a replication between clusters does. */
+async function replicate(source: string, target: string): Promise<void> {
+  const post = async (path: string, body: object) => {
+    const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
+    return (await world.fetch(path, init)).json();
+  };
+  const { results } = await post(`/${source}/_bulk_get?origins=true&revs=true`, { docs: [{ id: 'a' }] });
+  const [{ ok, origin }] = results[0].docs;
+  expect(await post(`/${target}/_bulk_docs`, { new_edits: false, docs: [ok], origins: [origin] })).toEqual([]);
+  await world.node.databases.get(target).conflictsSettled();
+}
+
+it('a counter that a write stores with its part of the upgrade is no addition, and a converted one is refused', async () => {
+  type Boxed = Item & { box?: { votes: number; color?: string; size?: string }; isCents?: true };
+  const fields = { votes: 'counter', 'box.votes': 'counter', '*': 'latest' } as const;
+  const settings = { strategy: 'multi-leader', fields } as const;
+  const addBox = (item: Doc<Boxed>): Doc<Boxed> => ({ box: { votes: 10 }, ...item });
+  const [here, there] = [await list(settings, {}, addBox), await world.emptyBoard(settings)];
+  await replicate(here.name, there.name);
+  for (const [name, change] of [
+    [here.name, { color: 'red' }],
+    [there.name, { size: 's' }],
+  ] as const)
+    await world.client
+      .database<Boxed>(name, { upgrade: addBox })
+      .update('a', (item) => ({ ...item, box: { ...item!.box!, ...change } }));
+  await replicate(there.name, here.name);
+  expect(await here.stored()).toMatchObject({ box: { votes: 10, color: 'red', size: 's' } });
+
+  const inCents = (item: Doc<Boxed>) =>
+    item.isCents ? item : { ...item, isCents: true as const, likes: item.likes! * 100, votes: item.votes! * 100 };
+  const converted = await list({ fields }, { likes: 1, votes: 2 }, inCents);
+  await expect(converted.items.update('a', (item) => ({ ...item, likes: 150 }))).rejects.toMatchObject(refusal);
+});
+
+it('a change of one value stores a large map that the upgrade converts', async () => {
+  type Priced = Item & { prices?: Record<string, number>; isCents?: true };
+  const pricesOf = (price: number) =>
+    Object.fromEntries(Array.from({ length: 1_000 }, (_, at) => [`item${at}`, price]));
+  const inCents = (item: Doc<Priced>) =>
+    item.isCents ? item : { ...item, isCents: true as const, prices: pricesOf(item.prices!.item1! * 100) };
+  const { items, stored } = await list(latest, { prices: pricesOf(2) } as Item, inCents);
+  await items.update('a', (item: Priced = {}) => ({ ...item, prices: { ...item.prices, item0: 250 } }));
+  expect(await stored()).toEqual({ isCents: true, prices: { ...pricesOf(200), item0: 250 } });
+});

@@ -247,8 +247,9 @@ it.each(
     [[]],
     [{ moved: [{ from: 'name', to: 'title' }] }],
     [{ moved: [{ from: ['_attachments'], to: 'title' }] }],
-    [{ applied: [[]] }],
-    [{ applied: [Array(9).fill('a')] }],
+    [{ applied: [['a']] }],
+    [{ replaced: [[]] }],
+    [{ replaced: [Array(9).fill('a')] }],
     [{ replaced: Array(257).fill(['a']) }],
   ].map((upgrades) => JSON.stringify(upgrades)),
 )('a node refuses upgrades=%.60s, and names the parameter', async (upgrades) => {

@@ -888,7 +888,7 @@ describe('a dishonest device', () => {
       { owner: undefined, claim: renamed(['owner'], 'note'), owners: ['', 'ann'] },
       { owner: 'ben', claim: renamed(['owner', 'name'], 'note'), owners: ['ann'] },
       { owner: 'ben', claim: { replaced: [['owner']] }, owners: ['ann'] },
-      { owner: 'ben', claim: { ...renamed(['col'], 'owner'), applied: [['col']] }, owners: ['ann'] },
+      { owner: 'ben', claim: { ...renamed(['col'], 'owner'), applied: ['col'] }, owners: ['ann'] },
     ])('in a request with $claim', async ({ claim, owner, owners }) => {
       const board = await Board.open(strategy, { '*': 'latest' }, guard);
       const { ann, sides } = await board.card({ ...card, owner });

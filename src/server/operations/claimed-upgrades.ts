@@ -23,9 +23,9 @@ export function parseClaimedUpgrade(upgrades: unknown, index = 0): ClaimedUpgrad
     const { from, rename = false, to } = isJsonObject(entry) ? entry : { from: entry, rename: false, to: undefined };
     if (typeof to !== 'string' || typeof rename !== 'boolean')
       throw malformedError('lists in `moved` entries like {"from": ["name"], "to": "title", "rename": true}');
-    return { from: pathOf(from), to: pathOf([to])[0]!, isRename: rename };
+    return { from: pathOf(from), to: nameOf(to), isRename: rename };
   });
-  return { moved, applied: listOf(claim.applied).map(pathOf), replaced: listOf(claim.replaced).map(pathOf) };
+  return { moved, applied: listOf(claim.applied).map(nameOf), replaced: listOf(claim.replaced).map(pathOf) };
 }
 
 function listOf(value: unknown = []): readonly unknown[] {
@@ -39,6 +39,11 @@ function pathOf(value: unknown): readonly string[] {
   throw malformedError(
     `names a field by a list of 1 to ${claimedPathLengthMax} names, the first without a leading underscore`,
   );
+}
+
+function nameOf(value: unknown): string {
+  if (typeof value === 'string' && !value.startsWith('_')) return value;
+  throw malformedError('has in `to` and `applied` the names of fields, without a leading underscore');
 }
 
 function malformedError(rule: string) {

@@ -8,11 +8,10 @@
  */
 
 import { formatRevisionId, generationOf, type RevisionId } from '../graph/revision.ts';
-import { buildDocumentFromFieldPaths, type FieldPathAndValue } from '../json/field-paths.ts';
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import { computeEditFieldVersions, type FieldWriteIdOptions } from './edit-field-versions.ts';
 import { fieldValueComparisonKey } from './field-merge.ts';
-import { documentRuleScope, ruleScopeAtPath } from './field-rules.ts';
+import { documentRuleScope, type FieldRuleScope } from './field-rules.ts';
 import { digestOfString } from './field-versions.ts';
 import type { MovedField } from './renamed-fields.ts';
 import type { RevisionWithFieldVersions } from './traced-field-versions.ts';
@@ -22,9 +21,9 @@ type Path = readonly string[];
 /** What a client says of its app's `upgrade` with one edit. */
 export interface ClaimedUpgrade {
   readonly moved: readonly MovedField[];
-  /** The edit stores the upgrade's value at these paths, or its removal. */
-  readonly applied: readonly Path[];
-  /** The writer has replaced or removed the upgrade's value at these paths. */
+  /** The fields of the document whose changes are the upgrade's, apart from those in `replaced`. */
+  readonly applied: readonly string[];
+  /** The writer's own changes in the fields that the upgrade has changed. */
   readonly replaced: readonly Path[];
 }
 
@@ -32,39 +31,59 @@ export interface ClaimedUpgrade {
 export const claimedFieldsMax = 256;
 export const claimedPathLengthMax = 8;
 
-const valueAt = (document: unknown, path: Path) => path.reduce(ownFieldIfJsonObject, document);
-
-/** The parent of an edit as the upgrade has left it. Counters and sets stay with the edit, whose tallies count their differences. */
+/** The parent of an edit as the upgrade has left it. */
 export function parentAfterClaimedUpgrade(
   parent: RevisionWithFieldVersions,
   [revision, edited]: readonly [RevisionId, JsonObject],
   { applied, moved, replaced }: ClaimedUpgrade,
   { digest, isValidated, rules }: FieldWriteIdOptions,
 ): RevisionWithFieldVersions {
-  const isPlain = (path: Path) => !ruleScopeAtPath(documentRuleScope(rules), path).hasTallies;
-  const isChanged = (path: Path) =>
-    fieldValueComparisonKey(valueAt(parent.value, path)) !== fieldValueComparisonKey(valueAt(edited, path));
-  const leavesAt = (path: Path): Path[] => {
-    const value = valueAt(edited, path);
-    const names = isJsonObject(value) ? Object.keys({ ...objectOrNone(valueAt(parent.value, path)), ...value }) : [];
-    return names.length > 0 ? names.flatMap((name) => leavesAt([...path, name])) : [path];
-  };
-  const distinct = new Map(applied.map((path) => [JSON.stringify(path), path]));
-  const stored = [...distinct.values()].flatMap(leavesAt).filter(isChanged);
-  // Without a difference, the write would be one that no validation function has seen.
-  const overwritten = replaced.filter((path) => !isValidated || isChanged(path));
-  const changes = [
-    ...stored.map((path): FieldPathAndValue => [path, valueAt(edited, path)]),
-    // Any value that differs from the edit's stands for the upgrade's.
-    ...overwritten.map((path): FieldPathAndValue => [path, [revision]]),
-  ].filter(([path]) => isPlain(path));
-  if (changes.length === 0) return parent;
-  const value = buildDocumentFromFieldPaths(changes, parent.value);
-  const upgrade = { digest, isUpgrade: true, isValidated, moved, rules };
-  const step = formatRevisionId(generationOf(revision), digestOfString(`${revision} upgrade`, digest));
-  return { ...parent, value, vector: computeEditFieldVersions([parent], step, value, upgrade) };
-}
+  if (applied.length + replaced.length === 0) return parent;
 
-function objectOrNone(value: unknown): JsonObject {
-  return isJsonObject(value) ? value : {};
+  /** @param own the replaced paths, from this field on */
+  function valueBetween(
+    [before, after]: unknown[],
+    scope: FieldRuleScope,
+    isApplied: boolean,
+    own: readonly Path[],
+  ): unknown {
+    const isTallied = scope.rule === 'counter' || scope.rule === 'set';
+    if (own.some(({ length }) => length === 0)) {
+      // Without a difference, the write would be one that no validation function has seen.
+      const isUnseen = isValidated && fieldValueComparisonKey(before) === fieldValueComparisonKey(after);
+      // Any value that differs from the edit's stands for the upgrade's.
+      return isTallied || isUnseen ? before : [revision];
+    }
+    if (isJsonObject(after) && (isApplied || own.length > 0))
+      return objectBetween([before, after], scope, () => isApplied, own);
+    // The tally of a counter or set must count each difference to its stored value.
+    return isApplied && !(isTallied && before !== undefined && after !== undefined) ? after : before;
+  }
+
+  function objectBetween(
+    shapes: unknown[],
+    scope: FieldRuleScope,
+    isApplied: (name: string) => boolean,
+    own: readonly Path[],
+  ): JsonObject {
+    const ownByName = new Map<string, Path[]>();
+    for (const [name = '', ...below] of own) ownByName.set(name, [...(ownByName.get(name) ?? []), below]);
+    const names = new Set([...shapes.filter(isJsonObject).flatMap(Object.keys), ...ownByName.keys()]);
+    const fields = Array.from(names, (name) => {
+      const inner = shapes.map((shape) => ownFieldIfJsonObject(shape, name));
+      return [name, valueBetween(inner, scope.inside(name), isApplied(name), ownByName.get(name) ?? [])] as const;
+    });
+    return Object.fromEntries(fields.filter(([, value]) => value !== undefined));
+  }
+
+  const appliedNames = new Set(applied);
+  const value = objectBetween(
+    [parent.value, edited],
+    documentRuleScope(rules),
+    (name) => appliedNames.has(name),
+    replaced,
+  );
+  const step = formatRevisionId(generationOf(revision), digestOfString(`${revision} upgrade`, digest));
+  const upgrade = { digest, isUpgrade: true, isValidated, moved, rules };
+  return { ...parent, value, vector: computeEditFieldVersions([parent], step, value, upgrade) };
 }

@@ -62,7 +62,9 @@ export function fieldVersionsForLocalEdit(
   const isClaimed = claim && others.length === 0 && !first.isOutline;
   const base = isClaimed ? parentAfterClaimedUpgrade(first, [revision, own.value], claim, author) : first;
   const edit = deriveFromParents([base, ...others], [revision, own], author);
-  const vector = rules ? ruledLocalEdit(history, [revision, edit], parents, author) : edit.vector;
+  // A counter or set that the upgrade has brought is no addition of the edit. It gets no tally, so two such edits conflict.
+  const counted = base === first ? parents : [{ ...first, value: base.value }];
+  const vector = rules ? ruledLocalEdit(history, [revision, edit], counted, author) : edit.vector;
   if (!deleted) return encodeFieldVersions(vector);
   const tallied = parents.flatMap((parent, at) =>
     rules && parent ? withStoredTallies(history, ids[at]!, parent) : [],

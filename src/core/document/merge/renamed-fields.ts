@@ -87,8 +87,14 @@ export function realWritesOf(vector: FieldVersionVector, heads = vector.heads): 
     );
 }
 
-const isSame = (one: unknown, other: unknown) =>
-  canonicalStoredJson([one ?? null]) === canonicalStoredJson([other ?? null]);
+/** Many links may name one large value, so each value is serialized once. A missing one equals `null`. */
+function createSameValuePredicate(): (one: unknown, other: unknown) => boolean {
+  const texts = new Map<unknown, string>();
+  const textOf = (value: unknown) =>
+    texts.get(value) ?? texts.set(value, canonicalStoredJson([value ?? null])).get(value);
+  return (one, other) => textOf(one) === textOf(other);
+}
+
 const fieldAt = (revision: VersionedField, path: Path) => path.reduce(versionedSubfieldOf, revision);
 
 /** A merge looks only into objects that both sides have. So the first missing object stands for the fields inside it. */
@@ -109,7 +115,9 @@ export function linksOfAuthor(
   edited: JsonObject,
   { isValidated, moved = [], rules }: MovedFieldOptions,
 ): FieldLink[] {
-  const ruleOf = (name: string) => documentRuleScope(rules).inside(name).rule;
+  if (moved.length === 0) return [];
+  const [scope, isSame] = [documentRuleScope(rules), createSameValuePredicate()];
+  const ruleOf = (name: string) => scope.inside(name).rule;
   const isOneValue = (name: string) => !['counter', 'set'].includes(ruleOf(name));
   return moved.map(({ from, isRename: isClaimed, to }) => {
     const isJudged = () =>
@@ -197,16 +205,23 @@ export function withRemovalsOfOldFields(
   { digest, writeId }: { readonly digest: DigestFunction; readonly writeId: FieldWriteId },
 ): VersionedField {
   const recorded = findLinkedFields(edit, digest);
+  if (own.length + recorded.length === 0) return edit;
   const all = [...own.filter(({ isRename }) => !isRename), ...recorded, ...own.filter(({ isRename }) => isRename)];
   const links = [...new Map(all.map((link) => [JSON.stringify([link.from, link.to]), link])).values()];
   // If an old field fills several new ones, a link without times must have the last word.
   links.sort((a, b) => Number(b.isTimed) - Number(a.isTimed));
   const ownWritesAt = (path: Path) => fieldAt(edit, path).vector.heads.filter((head) => head.startsWith(writeId));
+  const isSame = createSameValuePredicate();
+  // A restore puts the old shape back. That chooses no value, so `latest` must not prefer it to a concurrent edit.
+  const undoesUpgrade = (parent: VersionedField, { from, isTimed, to }: FieldLink) =>
+    fieldAt(parent, from).value === undefined &&
+    fieldAt(edit, [to]).value === undefined &&
+    (!isTimed || isSame(fieldAt(parent, [to]).value, fieldAt(edit, from).value));
   return links.reduce((revision, link) => {
     const written = ownWritesAt([link.to]);
     if (written.length === 0) return revision;
     if (fieldAt(edit, link.from).value !== undefined)
-      return parents[0] && undoesUpgrade(parents[0], edit, link)
+      return parents[0] && undoesUpgrade(parents[0], link)
         ? [link.from, [link.to]].reduce((before, path) => withoutTime(before, path, ownWritesAt(path)), revision)
         : revision;
     const reachable = reachablePathOf(edit, link.from);
@@ -222,12 +237,6 @@ export function withRemovalsOfOldFields(
       return withVectorAt(before, path, { heads, past, members: old.vector.members });
     }, revision);
   }, edit);
-}
-
-/** A restore puts the old shape back. That chooses no value, so `latest` must not prefer it to a concurrent edit. */
-function undoesUpgrade(parent: VersionedField, edit: VersionedField, { from, isTimed, to }: FieldLink): boolean {
-  const isBack = fieldAt(parent, from).value === undefined && fieldAt(edit, [to]).value === undefined;
-  return isBack && (!isTimed || isSame(fieldAt(parent, [to]).value, fieldAt(edit, from).value));
 }
 
 function withoutTime(revision: VersionedField, path: Path, writes: readonly FieldWriteId[]): VersionedField {

@@ -111,7 +111,8 @@ export class DocumentUpgrader {
       const base = bases.get(revisionKeyOf(next));
       if (base === undefined) return { text, claim: this.claimOfWhole(next) };
       const seen = this.#upgradedCopyOf(base);
-      const form = isSameValue(base, seen) ? next : await this.#storedFormOf(base, seen, next, left);
+      const form = isSameValue(base, seen) ? next : this.#storedFormOf(base, seen, next);
+      await this.#refuseMovedCounts([...changedCountPaths([base, seen, next, form])], left);
       const claim = this.#claimOf(base, [base, seen, next, form]);
       return { text: form === next ? text : this.#target.calls.stringify(form), claim };
     });
@@ -151,10 +152,9 @@ export class DocumentUpgrader {
     return new Map([...bases, ...found].map((base) => [revisionKeyOf(base), base]));
   }
 
-  async #storedFormOf(base: JsonObject, seen: JsonObject, next: JsonObject, left: () => Call): Promise<JsonObject> {
+  #storedFormOf(base: JsonObject, seen: JsonObject, next: JsonObject): JsonObject {
     const wanted = this.#upgradedCopyOf(next);
     if (!isSameValue(seen, this.#upgradedCopyOf(seen))) throw unstableUpgradeError(base._id);
-    await this.#refuseMovedCounts([...changedCountPaths(base, seen, next)], left);
     const errorsOf = (form: JsonObject) => {
       try {
         return differingNames(this.#upgradedCopyOf(form), wanted).length;
@@ -218,13 +218,15 @@ function withChanges(...shapes: Shapes): unknown {
   return { ...stored, ...Object.fromEntries(changed) };
 }
 
-/** The values that both the upgrade and the program have changed. A default of nothing moves no count. */
-function* changedCountPaths(...shapes: Shapes): Generator<readonly string[]> {
-  const [stored, seen, next] = shapes;
-  if (isSameValue(stored, seen) || isSameValue(seen, next)) return;
+/** The values that both the upgrade and the program have changed, or that the write converts. A default of nothing moves no count. */
+function* changedCountPaths(shapes: readonly unknown[]): Generator<readonly string[]> {
+  const [stored, seen, next, form] = shapes;
+  if (isSameValue(stored, seen) || (isSameValue(seen, next) && (stored === undefined || isSameValue(stored, form))))
+    return;
   if (isJsonObject(seen)) {
     for (const name of Object.keys(seen))
-      for (const path of changedCountPaths(...fieldsOf(shapes, name))) yield [name, ...path];
+      for (const path of changedCountPaths(shapes.map((shape) => ownFieldIfJsonObject(shape, name))))
+        yield [name, ...path];
   } else if (seen !== undefined && (stored !== undefined || !(seen === 0 || isSameValue(seen, [])))) yield [];
 }
 

@@ -5,14 +5,14 @@
 
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../../../core/document/json/json-values.ts';
 import type { MovedField } from '../../../core/document/merge/renamed-fields.ts';
-import { isSameValue } from './document-differences.ts';
+import { differingNames, isSameValue } from './document-differences.ts';
 
 type Path = readonly string[];
 
 /** As a node takes it. */
 export interface UpgradeClaim {
   readonly moved: readonly { readonly from: Path; readonly to: string; readonly rename: boolean }[];
-  readonly applied: readonly Path[];
+  readonly applied: readonly string[];
   readonly replaced: readonly Path[];
 }
 
@@ -26,29 +26,24 @@ const queryLengthMax = 8_000;
 
 /** Undefined when the node needs to know nothing. */
 export function claimOf(moved: readonly MovedField[], [base, seen, next, form]: WriteShapes): UpgradeClaim | undefined {
-  const [applied, replaced]: [Path[], Path[]] = [[], []];
-  const compare = (path: Path, shapes: readonly unknown[]): void => {
-    const [before, shown, written, after] = shapes;
-    if (path[0]?.startsWith('_') || isSameValue(before, shown)) return;
-    if (path.length > 0 && isSameValue(shown, written)) {
-      if (!isSameValue(before, after)) applied.push(path);
-    } else if (isJsonObject(shown) && isJsonObject(written)) {
-      for (const name of Object.keys({ ...(isJsonObject(before) && before), ...shown }))
-        compare(
-          [...path, name],
-          shapes.map((shape) => ownFieldIfJsonObject(shape, name)),
-        );
-    } else if (shown !== undefined) replaced.push(path);
-  };
-  compare([], [base, seen, next, form]);
+  const upgraded = differingNames(base, seen).filter((name) => name[0] !== '_');
+  const replaced = upgraded.flatMap((name) => changedPaths([name], seen[name], next[name]));
+  const applied = upgraded.filter((name) => !isSameValue(base[name], form[name]));
   const needed = moved
     .filter(({ to }) => !isSameValue(base[to], form[to]) || !isSameValue(seen[to], next[to]))
     .map(({ from, isRename, to }) => ({ from, to, rename: isRename }));
   return needed.length + applied.length + replaced.length > 0 ? { moved: needed, applied, replaced } : undefined;
 }
 
+function changedPaths(path: Path, before: unknown, after: unknown): Path[] {
+  if (!isJsonObject(before) || !isJsonObject(after)) return isSameValue(before, after) ? [] : [path];
+  return Object.keys({ ...before, ...after }).flatMap((name) =>
+    changedPaths([...path, name], ownFieldIfJsonObject(before, name), ownFieldIfJsonObject(after, name)),
+  );
+}
+
 export function isWithinLimits(claim: UpgradeClaim): boolean {
-  const lists = [claim.moved.map(({ from }) => from), claim.applied, claim.replaced];
+  const lists = [claim.moved.map(({ from }) => from), claim.applied.map((name) => [name]), claim.replaced];
   const fits = (paths: readonly Path[]) =>
     paths.length <= fieldsMax && paths.every(({ length }) => length <= pathLengthMax);
   return lists.every(fits) && JSON.stringify([claim]).length <= queryLengthMax;

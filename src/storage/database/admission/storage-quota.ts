@@ -20,6 +20,7 @@ import { contentTypeLengthMax } from '../../../core/document/attachment-input.ts
 import type { RevisionPath } from '../../../core/document/document.ts';
 import { generationOf, revisionDigestOf } from '../../../core/document/graph/revision.ts';
 import type { ClaimedUpgrade } from '../../../core/document/merge/claimed-upgrade.ts';
+import { fieldVersionsLengthMax } from '../../../core/document/merge/field-versions.ts';
 import { failure, type TercetError } from '../../../core/errors/errors.ts';
 import type { QuotaUsage } from '../../../core/overview/refusals.ts';
 import { yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
@@ -57,6 +58,9 @@ export interface StorageQuotaReservation extends BlobQuotaReservation {
 
 /** The version vector of a field that is written for the first time. */
 const versionVectorBytes = 128;
+/** That of a default also lists the writes that its upgrade has replaced. */
+const defaultVersionVectorBytes = 576;
+const colon = 58;
 
 interface Measurable {
   readonly id: string;
@@ -491,11 +495,19 @@ function bytesOf(write: Measurable): number {
   return bytes;
 }
 
-/** The field versions that a device sends, or those that a client's claim adds for fields that the body lacks. */
-function chosenFieldVersionBytesOf({ marks: fieldVersions = '', upgrade }: Measurable): number {
+/** The field versions that a device sends, or those that a client's claim adds. */
+function chosenFieldVersionBytesOf({ body, marks: fieldVersions = '', upgrade }: Measurable): number {
   if (upgrade === undefined) return Buffer.byteLength(fieldVersions);
   const names = [...upgrade.moved.map(({ from }) => from), ...upgrade.replaced].flat();
-  return Buffer.byteLength(JSON.stringify(names)) + names.length * versionVectorBytes;
+  let bytes = Buffer.byteLength(JSON.stringify(names)) + names.length * versionVectorBytes;
+  // Each field of the body has a colon, and may be a default.
+  for (
+    let at = body.indexOf(colon);
+    upgrade.applied.length > 0 && at >= 0 && bytes < fieldVersionsLengthMax;
+    at = body.indexOf(colon, at + 1)
+  )
+    bytes += defaultVersionVectorBytes;
+  return bytes;
 }
 
 function localBytes(id: string, body: Uint8Array | undefined): number {
