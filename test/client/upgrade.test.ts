@@ -193,7 +193,7 @@ it('a counter with the default 0 counts, and one that the upgrade has moved is r
 async function replicate(source: string, target: string): Promise<void> {
   const post = async (path: string, body: object) => {
     const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
-    return (await world.fetch(path, init)).json();
+    return JSON.parse(await (await world.fetch(path, init)).text());
   };
   const { results } = await post(`/${source}/_bulk_get?origins=true&revs=true`, { docs: [{ id: 'a' }] });
   const [{ ok, origin }] = results[0].docs;
