@@ -145,8 +145,11 @@ async function play(move: Move, story: Story) {
       await anna.sync();
       await anna.tab(noNetwork, (own) => own.update('a', change as never));
       await anna.sync();
-    } else if (writer === 'put') await items.put(change(await items.get('a')));
-    else if (writer === 'bulk') await items.bulk([change(await items.get('a')), written('tea')]);
+    } else if (writer === 'put') {
+      // Calls of one tick may share a request.
+      const documents = [{ _id: `before ${text}` }, change(await items.get('a'))];
+      await Promise.all(documents.map((document) => items.put(document)));
+    } else if (writer === 'bulk') await items.bulk([change(await items.get('a')), written('tea')]);
     else if (writer === 'update' || strategy !== 'single-leader') await items.update('a', change);
     else await items.transact(async (tx) => tx.put(change(await tx.get('a'))));
   };

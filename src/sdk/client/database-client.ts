@@ -23,7 +23,7 @@ import type { PatchSender } from './documents/patch-sender.ts';
 import type { PreviousWrites } from './documents/previous-writes.ts';
 import { SideReads } from './documents/removal.ts';
 import { runClientTransaction } from './documents/transaction.ts';
-import { requestPartsOf, type UpgradeClaim } from './documents/upgrade-claims.ts';
+import { bulkBodyOf, requestPartsOf, type UpgradeClaim } from './documents/upgrade-claims.ts';
 import { generateAscendingId } from './ids/random-ids.ts';
 import { idAndRevisionOf } from './input/id-and-revision.ts';
 import { checkDocumentIsJson } from './input/json-checks.ts';
@@ -251,7 +251,7 @@ export class DatabaseClient<Body extends object> {
     const isSent = (row: unknown) => typeof row === 'string' || options.idempotencyKey !== undefined;
     const docs = rows.filter(isSent).map((row) => (typeof row === 'string' ? row : 'null'));
     const upgrades = rows.flatMap((row, at) => (isSent(row) ? [claims[at]] : []));
-    const body = `{"docs":[${docs}]${upgrades.some(Boolean) ? `,"upgrades":${JSON.stringify(upgrades)}` : ''}}`;
+    const body = bulkBodyOf(docs, upgrades);
     const request = { path: '/_bulk_docs', query: { bad_rows_alone: true }, body };
     const answers = (await this.#write<BulkOutcome[]>(request, call)).values();
     return rows.map((row) => {
@@ -618,12 +618,13 @@ export class DatabaseClient<Body extends object> {
     const { _id, _rev } = document;
     const { calls, database, batcher, previousWrites, upgrader } = this.#target;
     let [body, options, request] = [await this.#toCheckedJson(document), given, target];
+    let claim: UpgradeClaim | undefined;
     if (upgrader) {
       const timeLeft = calls.startDeadline(given, body.length / uploadBytesPerMs);
-      const { claim, text } = await (await upgrader.storedWritesOf([body], timeLeft))[0]!;
-      body = text;
+      ({ claim, text: body } = await (await upgrader.storedWritesOf([body], timeLeft))[0]!);
       if (claim) request = { ...target, query: { ...requestPartsOf([claim]).query } };
-      options = { ...given, ...timeLeft() };
+      // A creation has waited for no read, and only calls with equal deadlines share a request.
+      if (_rev) options = { ...given, ...timeLeft() };
     }
     const writeAlone = (alone: ClientLibraryRequest, call: WriteOptions) =>
       _rev === undefined || call.idempotencyKey !== undefined
@@ -632,9 +633,9 @@ export class DatabaseClient<Body extends object> {
             this.#write(alone, key ? { ...call, idempotencyKey: key } : call),
           );
     if (!calls.mayBatch(database, 'write')) return writeAlone({ ...request, body }, options);
-    // A multi-leader node fails the whole request while it cannot find the `_rev` of one row. A row has no parameters.
-    const isRow = isPlain(document) && !request.query && (_rev === undefined || calls.session.isSingleLeader(database));
-    const batched = await batcher.write(database, _id, isRow ? body : undefined, options);
+    // A multi-leader node fails the whole request while it cannot find the `_rev` of one row.
+    const isRow = isPlain(document) && (_rev === undefined || calls.session.isSingleLeader(database));
+    const batched = await batcher.write(database, _id, isRow ? body : undefined, options, claim);
     const { firstSentAtMs, left, login, response, row } = batched;
     const mayHaveArrived = batched.mayHaveArrived || row?.error === 'write_outcome_unknown';
     // Sent again, the write could come after a later one of its document, and succeed.

@@ -58,3 +58,8 @@ export function requestPartsOf(claims: readonly (UpgradeClaim | undefined)[]): {
   const upgrades = JSON.stringify(claims);
   return upgrades.length <= queryLengthMax ? { query: { upgrades } } : { body: { upgrades: claims } };
 }
+
+/** @param claims at the indexes of their documents */
+export function bulkBodyOf(texts: readonly string[], claims: readonly (UpgradeClaim | undefined)[]): string {
+  return `{"docs":[${texts}]${claims.some(Boolean) ? `,"upgrades":${JSON.stringify(claims)}` : ''}}`;
+}

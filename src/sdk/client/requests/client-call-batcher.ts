@@ -11,6 +11,7 @@
  */
 
 import { RequestError } from '../client-errors.ts';
+import { bulkBodyOf, type UpgradeClaim } from '../documents/upgrade-claims.ts';
 import type { Call, Written } from '../types/client-types.ts';
 import type { ClientCallExecutor, ClientLibraryRequest } from './client-call-executor.ts';
 import { type AuthHeaderAcrossRetries, getBearerAuthorization } from './tokens.ts';
@@ -37,6 +38,8 @@ interface BatchedResult<Row> extends Pick<ClientLibraryRequest, 'firstSentAtMs' 
 interface Batch {
   readonly signal: AbortSignal | undefined;
   readonly texts: string[];
+  /** Of the writes that have one, at the indexes of their texts. */
+  readonly claims: (UpgradeClaim | undefined)[];
   readonly answer: Promise<BatchedResult<readonly unknown[]>>;
 }
 
@@ -64,7 +67,13 @@ export class ClientCallBatcher {
   }
 
   /** @param text undefined for a write that has to go alone */
-  async write(database: string, id: unknown, text: string | undefined, call: Call): Promise<BatchedResult<WrittenRow>> {
+  async write(
+    database: string,
+    id: unknown,
+    text: string | undefined,
+    call: Call,
+    claim?: UpgradeClaim,
+  ): Promise<BatchedResult<WrittenRow>> {
     const own = this.#calls.options.token ? await this.#authorize(call) : {};
     const name = `${database} ${id}`;
     const isAgain = this.#written.has(name);
@@ -72,6 +81,7 @@ export class ClientCallBatcher {
     const end = this.#endOfTick();
     const slot = isAgain ? undefined : this.#join(bulkWriteRequest, database, id, text, call, own);
     if (!slot && !isAgain) return own;
+    if (slot && claim) slot.claims[slot.at] = claim;
     return resultAt(own, await (slot?.answer ?? end.then(() => ({}))), slot?.at);
   }
 
@@ -124,16 +134,15 @@ export class ClientCallBatcher {
     const key = JSON.stringify([list, `${deadlineMs}`, !signal, database, login]);
     let batch = this.#open.get(key);
     if (!batch || batch.texts.length === rowsMax || batch.signal !== signal) {
-      const texts: string[] = [];
+      const [texts, claims]: [Batch['texts'], Batch['claims']] = [[], []];
+      const body = () => (request.write ? bulkBodyOf(texts, claims) : `{"keys":[${texts}]}`);
       const answer = this.#endOfTick().then(() =>
-        texts.length > 1
-          ? this.#send({ ...request, database, deadlineMs, login, signal, body: `{"${list}":[${texts}]}` })
-          : {},
+        texts.length > 1 ? this.#send({ ...request, database, deadlineMs, login, signal, body: body() }) : {},
       );
-      batch = { signal, texts, answer };
+      batch = { signal, texts, claims, answer };
       this.#open.set(key, batch);
     }
-    return { answer: batch.answer, at: batch.texts.push(text) - 1 };
+    return { answer: batch.answer, claims: batch.claims, at: batch.texts.push(text) - 1 };
   }
 
   async #send(request: ClientLibraryRequest): Batch['answer'] {
