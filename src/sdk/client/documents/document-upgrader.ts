@@ -206,8 +206,8 @@ function revisionKeyOf({ _id, _rev }: JsonObject): string {
 
 type Shapes = [stored: unknown, seen: unknown, next: unknown];
 
-function fieldsOf(shapes: Shapes, name: string): Shapes {
-  return shapes.map((shape) => ownFieldIfJsonObject(shape, name)) as Shapes;
+function fieldsOf<Each extends readonly unknown[]>(shapes: Each, name: string): Each {
+  return shapes.map((shape) => ownFieldIfJsonObject(shape, name)) as unknown as Each;
 }
 
 /** `stored` with the changes from `seen` to `next`. */
@@ -225,8 +225,7 @@ function* changedCountPaths(shapes: readonly unknown[]): Generator<readonly stri
     return;
   if (isJsonObject(seen)) {
     for (const name of Object.keys(seen))
-      for (const path of changedCountPaths(shapes.map((shape) => ownFieldIfJsonObject(shape, name))))
-        yield [name, ...path];
+      for (const path of changedCountPaths(fieldsOf(shapes, name))) yield [name, ...path];
   } else if (seen !== undefined && (stored !== undefined || !(seen === 0 || isSameValue(seen, [])))) yield [];
 }
 
