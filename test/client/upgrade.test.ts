@@ -119,7 +119,9 @@ it("a released program that hands on a device's options is warned once, and its 
   const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
   onTestFinished(() => warn.mockRestore());
   const items = world.client.database<Item>((await list()).name, { upgrade });
-  await items.patch('a', { set: { done: true } });
+  // No release had `patch`, and this one would stay hidden behind the old name.
+  await expect(items.patch('a', { set: { title: 'soy' } })).rejects.toMatchObject(refusal);
+  await items.update('a', (item) => ({ ...item!, done: true }));
   expect(await firstOf(items.find({ selector: { done: true } }))).toMatchObject(upgraded);
   const parts = { selector: { done: true }, fields: ['_id', 'name'] } as never;
   expect([await firstOf(items.find(parts)), ...(await firstOf(items.live(parts)))!]).toMatchObject([

@@ -1,12 +1,14 @@
 /**
  * The law of moved values: an old app's value never hides a concurrent one of version 2 without a conflict, unless it is the later one
  * under `latest`. That holds for each way in which `upgrade` moves the value, for each writer that has the upgrade, and for each past
- * of the document. A plain rename ends as its rule says.
+ * of the document. If the database has a rule for the move, it holds for every writer. A plain rename ends as its rule says.
  */
 
+import { randomBytes } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../src/sdk/client/client.ts';
+import { foundMoveRulesOf } from '../../src/sdk/client/documents/move-rules.ts';
 import { sizeOfRun } from '../runner/cases.ts';
 import { knownDefect } from '../support/known-defect.ts';
 import { noNetwork, RuledWorld, strategies } from './ruled-world.ts';
@@ -23,8 +25,8 @@ interface Move {
   readonly shown?: (item: Fields) => string;
   readonly written?: (text: string) => Fields;
   readonly isRename?: boolean;
-  /** Only a document with the old field tells its name. */
-  readonly needsOldDocument?: boolean;
+  /** The rule that the app has to state, because only a document with the old field tells its name. */
+  readonly statedRule?: string;
 }
 
 const world = new RuledWorld();
@@ -63,13 +65,13 @@ const moves: Record<string, Move> = {
       return { ...item, title: name ?? item.title };
     },
     old: byName,
-    needsOldDocument: true,
+    statedRule: 'name -> title',
   },
   changed: { upgrade: ({ name, ...item }) => ({ ...item, title: name?.trim() ?? item.title }), old: byName },
   'looked up': {
     upgrade: ({ code, ...item }) => ({ ...item, title: codes[code] ?? item.title }),
     old: (text) => ({ code: text[0] }),
-    needsOldDocument: true,
+    statedRule: 'code -> title',
   },
   split: {
     upgrade: ({ name, ...item }) => (name ? { ...item, title: name.split(' ')[1], kind: name.split(' ')[0] } : item),
@@ -113,14 +115,21 @@ const moves: Record<string, Move> = {
   },
 };
 
+const writersWithUpgrade = ['device', 'put', 'bulk', 'update', 'transact'] as const;
+/** These programs know the new shape, but tell nobody of the move. */
+const otherWriters = ['plain device', 'plain put', 'replicator'] as const;
+const isOtherWriter = (writer: string) => otherWriters.some((other) => other === writer);
+
 const stories = fc.record({
   strategy: fc.constantFrom(...strategies),
   rule: fc.constantFrom('latest', 'conflict'),
   isValidated: fc.boolean(),
+  /** The database has the rules for the moves, as after a push. Other writers need them. */
+  isDeclared: fc.boolean(),
   /** Who has created the document. Version 2 does so by its first write. */
   creator: fc.constantFrom('old app', 'version 2'),
   /** The writes of version 2. The old app has seen all but the last, so both may create the document. */
-  writers: fc.array(fc.constantFrom('device', 'put', 'bulk', 'update', 'transact'), { minLength: 1, maxLength: 3 }),
+  writers: fc.array(fc.constantFrom(...writersWithUpgrade, ...otherWriters), { minLength: 1, maxLength: 3 }),
   /** Version 2 then changes other fields, at the top and in the object. */
   editsMore: fc.boolean(),
   isOldAppLast: fc.boolean(),
@@ -128,12 +137,24 @@ const stories = fc.record({
 });
 type Story = typeof stories extends fc.Arbitrary<infer Each> ? Each : never;
 
+/** Stores an edit as PouchDB sends it: with an id of its own, and without field versions. */
+async function replicate(database: string, { _rev, ...fields }: Fields): Promise<void> {
+  const [generation = 0, ...parent] = _rev?.split('-') ?? [];
+  const _revisions = { start: Number(generation) + 1, ids: [randomBytes(16).toString('hex'), ...parent] };
+  const docs = [{ ...fields, _rev: `${_revisions.start}-${_revisions.ids[0]}`, _revisions }];
+  const [headers, body] = [{ 'content-type': 'application/json' }, JSON.stringify({ docs, new_edits: false })];
+  expect(await (await world.fetch(`/${database}/_bulk_docs`, { method: 'POST', headers, body })).json()).toEqual([]);
+}
+
 async function play(move: Move, story: Story) {
   const { isOldAppLast, isSentByOldApp, isValidated, rule, strategy, writers } = story;
   const { old, shown = (item) => item.title, written = (title) => ({ title }) } = move;
-  const isCreatedOld = story.creator === 'old app' || move.needsOldDocument;
-  const list = await ShoppingList.create(world, { '*': rule }, isCreatedOld ? old('milk') : undefined, strategy);
   const upgrade = move.upgrade as never;
+  const isDeclared = story.isDeclared || writers.some(isOtherWriter);
+  const moveRules = move.statedRule ? { [move.statedRule]: 'conflict' as const } : foundMoveRulesOf({ upgrade });
+  const fields = { '*': rule, ...(isDeclared && moveRules) };
+  const isCreatedOld = story.creator === 'old app' || (move.statedRule && !isDeclared);
+  const list = await ShoppingList.create(world, fields, isCreatedOld ? old('milk') : undefined, strategy);
   list.upgrade = upgrade;
   if (isValidated) await world.validateBy('', list.name);
   const [anna, ben] = [await list.person(true), await list.person(false)];
@@ -141,11 +162,16 @@ async function play(move: Move, story: Story) {
   const write = async (writer: Story['writers'][number], text: string) => {
     world.letTimePass();
     const change = (item: object | undefined): Fields & { _id: string } => ({ ...item, ...written(text), _id: 'a' });
-    if (writer === 'device') {
-      await anna.sync();
-      await anna.tab(noNetwork, (own) => own.update('a', change as never));
-      await anna.sync();
-    } else if (writer === 'put') {
+    const changeStored = (item: object | undefined) => change(item && move.upgrade(item));
+    const plain = world.client.database<Fields>(list.name);
+    if (writer === 'device' || writer === 'plain device') {
+      const person = writer === 'device' ? anna : await list.person(false);
+      await person.sync();
+      await person.tab(noNetwork, (own) => own.update('a', (writer === 'device' ? change : changeStored) as never));
+      await person.sync();
+    } else if (writer === 'plain put') await plain.update('a', changeStored);
+    else if (writer === 'replicator') await replicate(list.name, changeStored(await plain.get('a')));
+    else if (writer === 'put') {
       // Calls of one tick may share a request.
       const documents = [{ _id: `before ${text}` }, change(await items.get('a'))];
       await Promise.all(documents.map((document) => items.put(document)));
@@ -168,7 +194,7 @@ async function play(move: Move, story: Story) {
   const ruled = rule === 'conflict' ? ['oat', 'soy'] : [isOldAppLast ? 'oat' : 'soy'];
   // A creation has no rename. Under a validation function, a client's write has one only if it removes the old field.
   const isKnown = isCreatedOld || writers.slice(1).some((writer) => writer === 'device' || !isValidated);
-  if (move.isRename && isKnown) expect(texts).toEqual(ruled);
+  if (move.isRename && isKnown && !writers.some(isOtherWriter)) expect(texts).toEqual(ruled);
   else expect([ruled, ['oat', 'soy']]).toContainEqual(texts);
 }
 
@@ -194,31 +220,32 @@ it('a request with several kinds of documents loses no value that only one kind 
 });
 
 /** The titles after an old app has written `caption`, and then a client the title, in a document that version 2 has created. */
-async function titlesAfterRace(upgrade: Move['upgrade'], ofClient: object) {
-  const list = await ShoppingList.create(world, { '*': 'latest' }, { title: 'milk' });
+async function titlesAfterRace(upgrade: Move['upgrade'], ofClient: object, rules = {}) {
+  const list = await ShoppingList.create(world, { '*': 'latest', ...rules }, { title: 'milk' });
   list.upgrade = upgrade as never;
   const [anna, ben] = [await list.person(true), await list.person(false)];
   await ben.patch({ set: { caption: 'oat' } as Fields });
   world.letTimePass();
   await world.client.database<Fields>(list.name, ofClient).update('a', () => ({ title: 'soy' }));
   await ben.sync();
-  return (await list.sidesAfter(anna)).map(({ title }) => title);
+  return (await list.sidesAfter(anna)).map(({ title }) => title).sort();
 }
 
 const renameCaption = ({ caption, ...item }: Fields) => ({ ...item, title: caption ?? item.title });
+const captionRule = { 'caption -> title': 'conflict' };
 
 it('the later title of a writer without the upgrade stays', async () => {
-  expect(await titlesAfterRace(renameCaption, { upgrade: renameCaption })).toEqual(['soy']);
-  const titles = await titlesAfterRace(renameCaption, {});
-  knownDefect(() => expect(titles).toContain('soy'));
+  expect(await titlesAfterRace(renameCaption, { upgrade: renameCaption }, captionRule)).toEqual(['soy']);
+  expect(await titlesAfterRace(renameCaption, {}, captionRule)).toEqual(['oat', 'soy']);
+  const withoutRule = await titlesAfterRace(renameCaption, {});
+  knownDefect(() => expect(withoutRule).toContain('soy'));
 });
 
-it('an upgrade that looks for an old field in a copy gets one warning, from the first document with that field', async () => {
+it('an upgrade that looks for an old field in a copy needs the rule, and gets one warning from the first document with that field', async () => {
   const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
   onTestFinished(() => warn.mockRestore());
   const upgrade = ({ memo, ...item }: Fields) => renameCaption({ ...item, note: memo ?? item.note });
-  const titles = await titlesAfterRace(upgrade, { upgrade });
-  knownDefect(() => expect(titles).toContain('soy'));
+  expect(await titlesAfterRace(upgrade, { upgrade }, captionRule)).toEqual(['oat', 'soy']);
   const { name, remote } = await world.emptyBoard({});
   for (const _id of 'ab') {
     await remote.put({ _id, caption: 'milk', memo: 'cold' } as never);
@@ -227,6 +254,17 @@ it('an upgrade that looks for an old field in a copy gets one warning, from the 
       .update(_id, (item) => ({ ...item, done: true }));
   }
   expect(warn.mock.calls).toEqual([[expect.stringContaining('moves "caption"')]]);
+});
+
+it.each([
+  ['both apps edit other fields', { title: 'milk' }, { done: true }, { note: 'cold' }],
+  ['the old app has seen the title', { title: 'milk' }, { done: true }, { caption: 'oat' }],
+  ['the document uses both names', { caption: 'a', title: 'milk' }, { title: 'soy' }, { caption: 'oat' }],
+])('the rule for a move makes no conflict if %s', async (_, first, ...edits) => {
+  const list = await ShoppingList.create(world, { 'caption -> title': 'conflict' }, first);
+  const people = [await list.person(false), await list.person(false)];
+  for (const [at, person] of people.entries()) await person.patch({ set: edits[at] as Fields });
+  expect(await list.sidesAfter(...people)).toEqual([Object.assign({}, first, ...edits)]);
 });
 
 it.each(['old app', 'version 2'])(

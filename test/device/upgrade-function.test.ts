@@ -1,6 +1,6 @@
 /** Devices and clients find the `upgrade` of a config file, and survive the usual mistakes in such a function. */
 
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type Doc } from '../../src/sdk/client/client.ts';
 import { declaredUpgradeOf } from '../../src/sdk/client/documents/upgrade-function.ts';
 import { newSharedDatabaseName } from '../../src/sdk/client/people/shared-database-names.ts';
@@ -19,11 +19,11 @@ it('each kind of database has the upgrade of its own definition', () => {
 });
 
 describe.each(['device', 'client'])('a %s with the option app', (kind) => {
-  async function notesWith(upgrade: (item: Doc<Item>) => unknown) {
+  async function notesWith(upgrade: (item: Doc<Item>) => unknown, fields = {}) {
     const world = await LoneNode.withNotes({ fields: { '*': 'latest' } });
     const remote = world.client.database<Item>('notes');
     await remote.attach(await remote.put({ _id: 'a', name: 'milk' }), 'photo', new Blob(['content']));
-    const app = defineApp({ name: 'shop', databases: { notes: define<Item>({ upgrade: upgrade as never }) } });
+    const app = defineApp({ name: 'shop', databases: { notes: define<Item>({ fields, upgrade: upgrade as never }) } });
     const device = kind === 'device' ? world.phone('notes', { app }).device : undefined;
     await device?.database('notes').synced();
     const notes = (device ?? connect(world.node, { app })).database<Item>('notes');
@@ -46,6 +46,23 @@ describe.each(['device', 'client'])('a %s with the option app', (kind) => {
     const before = await stored();
     await expect(edit()).rejects.toThrow('changes its own result for "a"');
     expect(await stored()).toEqual(before);
+  });
+
+  it('stores nothing until the file has the rule for a move that a push cannot find', async () => {
+    const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
+    onTestFinished(() => warn.mockRestore());
+    const rename = ({ name, ...item }: Item) => ({ ...item, title: name ?? item.title });
+    const upgrade = (item: Item) => rename({ count: 0, ...item });
+    const ruled = await notesWith(upgrade, { 'name -> title': 'conflict' });
+    await ruled.edit();
+    expect(await ruled.notes.get('a')).toMatchObject({ count: 1, title: 'milk' });
+    expect(warn).not.toHaveBeenCalled();
+
+    const { edit, notes, stored } = await notesWith(upgrade);
+    const before = await stored();
+    await expect(edit()).rejects.toThrow('Add {"name -> title":"conflict"} to `fields`');
+    expect(await stored()).toEqual(before);
+    expect(await notes.get('a')).toMatchObject({ title: 'milk' });
   });
 
   it("finds the upgrade of the users' databases under their prefix", async () => {

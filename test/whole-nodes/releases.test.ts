@@ -127,14 +127,18 @@ it('a single-leader database gets `merge` and `text` only once no member runs 0.
     expect(await inherited()).toBe('merge');
   }));
 
-it('the rule for `_deleted` is refused while a member runs 0.5.0', () =>
+it('the rules for `_deleted` and for a moved field are refused while a member runs 0.5.0', () =>
   expectToHoldOn(three, async (world) => {
     const node = world.cluster.members[2]!;
     await node.stop();
     await startAs(world, node, '0.5.0');
-    const replication = { fields: { _deleted: 'latest' } };
-    const { json } = await world.ask('admin', await leaderOf(world), 'PUT /list', { replication });
-    expect(json.reason).toBe(`The rule for \`_deleted\` needs 0.6.0 on all nodes: upgrade ${node.name}.`);
+    for (const [fields, subject] of [
+      [{ _deleted: 'latest' }, 'The rule for `_deleted`'],
+      [{ 'name -> title': 'conflict' }, 'A rule for a moved field'],
+    ]) {
+      const { json } = await world.ask('admin', await leaderOf(world), 'PUT /list', { replication: { fields } });
+      expect(json.reason).toBe(`${subject} needs 0.6.0 on all nodes: upgrade ${node.name}.`);
+    }
   }));
 
 it("a template's indexes and a database's quota are refused while a member runs 0.5.0", () =>

@@ -7,6 +7,7 @@
 
 import { type LeaderChoiceMode, limits } from '../../core/config/config.ts';
 import { usesLogReplication, usesPullReplication } from '../../core/config/strategies.ts';
+import { listDeclaredMoves } from '../../core/document/merge/field-rules.ts';
 import { assert, databaseNotFoundError, failure, toUnknownOutcomeError } from '../../core/errors/errors.ts';
 import type { VoterAgesForOwnerCount } from '../../core/leaderless/desired-replica-count.ts';
 import type { LeaderlessSettings } from '../../core/leaderless/leaderless-settings.ts';
@@ -200,6 +201,7 @@ export class ClusterNode extends RaftLeaderTracker implements ClusterServices {
     if (usesLogReplication(choice) && (resolver === 'text' || (resolver === 'merge' && !fields)))
       await this.#requireSetting('singleLeaderMerges', hasPassedBefore);
     if (fields?._deleted) await this.#requireSetting('latestDeletion', hasPassedBefore);
+    if (listDeclaredMoves(fields).length > 0) await this.#requireSetting('declaredMoves', hasPassedBefore);
   }
 
   requireSettingSupport(setting: GatedSetting): Promise<void> {

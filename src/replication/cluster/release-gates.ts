@@ -23,6 +23,8 @@ const gatedSettings = {
   singleLeaderMerges: { release: '0.6.0', subject: 'This resolver of a single-leader database' },
   // An older node would show a document that the others have deleted, until their merge arrives.
   latestDeletion: { release: '0.6.0', subject: 'The rule for `_deleted`' },
+  // An older node would merge the two names, and one value would hide the other.
+  declaredMoves: { release: '0.6.0', subject: 'A rule for a moved field' },
   // An older node could not read the template, and would refuse all writes to its databases.
   templateFields: { release: '0.6.0', subject: 'A template with `views`, `indexes` or `app`' },
   // An older node would go on serving the retired versions.

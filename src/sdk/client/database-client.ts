@@ -329,7 +329,7 @@ export class DatabaseClient<Body extends object> {
     if (!isJsonObject(patch)) throw invalidCallError('A patch is an object with `set`, `unset` or `increment`.');
     const { calls, database, patches, upgrader } = this.#target;
     const { increment, set, unset } = patch as JsonObject;
-    upgrader?.checkFields([
+    upgrader?.checkPatchedPaths([
       ...Object.keys({ ...(increment as object), ...(set as object) }),
       ...[unset ?? []].flat().map(String),
     ]);

@@ -21,6 +21,7 @@ it('compiles only the rules, paths and settings that fit', () => {
     define<Item>({ fields: { count: 'counter', tags: 'set', 'poll.*': 'counter', '*': 'latest', _deleted: 'latest' } }),
     define<Item>({ fields: { poll: 'counter', 'shop.visits': 'counter' }, indexes: [['shop.city', '_id']] }),
     define<Item | { title: string }>({ fields: { title: 'latest', count: 'counter' }, indexes: [['title']] }),
+    define<Item>({ fields: { 'label.text -> name': 'conflict' } }),
     define({ fields: { 'any.path': 'counter' }, strategy: 'leaderless', w: 3 }),
     define<Item>({ validate: (item, old, user) => (item?.name !== old?.name && !user.name ? 'No.' : undefined) }),
     define<Item>({
@@ -31,6 +32,8 @@ it('compiles only the rules, paths and settings that fit', () => {
   define<Item>({ fields: { cuont: 'counter' } });
   // @ts-expect-error a misspelt nested field
   define<Item>({ fields: { 'shop.cty': 'latest' } });
+  // @ts-expect-error a move to a misspelt field
+  define<Item>({ fields: { 'label -> nmae': 'conflict' } });
   // @ts-expect-error a counter on a string
   define<Item>({ fields: { name: 'counter' } });
   // @ts-expect-error a counter on a nested string

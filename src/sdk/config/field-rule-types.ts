@@ -48,7 +48,11 @@ type RulesAt<All extends Place> = {
   readonly [Each in All as Each['at']]?: 'latest' | 'conflict' | TalliedRule<Extract<All, { at: Each['at'] }>['value']>;
 };
 
+/** An old field is no part of the type, so only the new one is checked. */
+type MoveRules<Body> = { readonly [Move in `${string} -> ${Body extends unknown ? Names<Body> : never}`]?: 'conflict' };
+
 /** Only a number can be a `counter`, and only an array a `set`. */
-export type FieldRulesOf<Body> = RulesAt<Extract<Places<Body, '*'>, Place>> & { readonly _deleted?: 'latest' };
+export type FieldRulesOf<Body> = RulesAt<Extract<Places<Body, '*'>, Place>> &
+  MoveRules<Body> & { readonly _deleted?: 'latest' };
 
 export type IndexedPath<Body> = '_id' | Extract<Places<Body, never>, Place>['at'];

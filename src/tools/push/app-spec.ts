@@ -11,6 +11,7 @@ import { formatUnknownNameMessage } from '../../core/errors/nearest-name.ts';
 import { appDesignId, buildAppIndexDesigns } from '../../core/query/app-designs.ts';
 import { findBuiltInReducer } from '../../core/query/built-in-reduces.ts';
 import { appNameRule, isAppName } from '../../core/sync/app-versions.ts';
+import { foundMoveRulesOf } from '../../sdk/client/documents/move-rules.ts';
 import { databaseCreationBody } from '../../sdk/client/strategies/database-creation-body.ts';
 import { ackParameterNames } from '../../server/http/input/ack-parameters.ts';
 import { leaderlessParameterNames } from '../../server/http/input/leaderless-parameters.ts';
@@ -162,11 +163,12 @@ function replicationOf(definition: JsonObject): JsonObject {
   const { preset, resolver = 'merge', strategy = 'single-leader' } = settings;
   const rules = within('fields', () => objectWith(definition.fields ?? {}));
   const isMerging = resolver === 'merge' || resolver === 'text';
+  const fields = Object.keys(rules).length > 0 ? rules : isMerging ? { '*': 'conflict' } : undefined;
   const replication = withoutUndefined({
     ...settings,
     strategy,
     resolver,
-    fields: Object.keys(rules).length > 0 ? rules : isMerging ? { '*': 'conflict' } : undefined,
+    fields: fields && { ...fields, ...foundMoveRulesOf(definition) },
   });
   const hasQuorums = 'quorum' in completeReplication(replication);
   return hasQuorums && preset === undefined ? { quorum: 'strict', ...replication } : replication;

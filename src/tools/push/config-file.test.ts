@@ -37,6 +37,14 @@ describe('the defaults', () => {
       { strategy: 'leaderless', quorum: 'strict', resolver: 'merge', fields: { n: 'counter' } },
     ],
     [
+      'upgrade: ({ name, ...item }) => ({ ...item, title: name ?? item.title })',
+      { strategy: 'single-leader', resolver: 'merge', fields: { '*': 'conflict', 'name -> title': 'conflict' } },
+    ],
+    [
+      "resolver: 'keep', upgrade: ({ name, ...item }) => ({ ...item, title: name ?? item.title })",
+      { strategy: 'single-leader', resolver: 'keep' },
+    ],
+    [
       "strategy: 'leaderless', preset: 'riak', resolver: 'siblings', w: undefined",
       { strategy: 'leaderless', preset: 'riak', resolver: 'siblings' },
     ],

@@ -1,7 +1,8 @@
 /**
  * Version 2 of an app renames `name` to `title`, and makes `count` a counter. Meanwhile the old app writes a name and takes 3 of 10 offline,
  * and sends that before or after its update. The new app ticks the item and takes 2. All edits must stay, without a conflict.
- * The old app also names an item that a client of version 2 has created, and the client writes its title later. That title must show.
+ * The old app also names an item that a client of version 2 has created, and the client writes its title later. That title must show,
+ * also if the client lacks the upgrade and only the database's rule tells of the rename.
  */
 
 import { connect, TercetError } from '../../../src/sdk/client/client.ts';
@@ -27,7 +28,8 @@ export const step: Step = {
     const [name, anna, ben] = [`rename-${random.hex(4)}`, memoryStorage(), memoryStorage()];
     // An `async` write that a new leader has missed comes back at an unknown time.
     const { ack: _ack, ...drawn } = withFields(drawReplication(random));
-    const fields = { '*': random.pick(['latest', 'conflict']) };
+    const [rule, ofClient] = [random.pick(['latest', 'conflict']), random.pick([{ upgrade }, {}])];
+    const fields = { '*': rule, ...(!('upgrade' in ofClient) && { 'name -> title': 'conflict' }) };
     const visitOld = deviceVisitsTo(world, random, name);
     const visitNew = deviceVisitsTo(world, random, name, { upgrade });
 
@@ -35,7 +37,7 @@ export const step: Step = {
       await world.insist('admin', `PUT /${name}`, { replication: { ...drawn, fields } }, 412);
       await operator.untilCalm();
       const options = { credentials: credentialsOf('admin'), fetch: world.fetchOf('admin') };
-      const client = connect(world.cluster.balancers(random), options).database<object>(name, { upgrade });
+      const client = connect(world.cluster.balancers(random), options).database<object>(name, ofClient);
       const writeTitle = async (title: string) => {
         await world.eventually('the cluster recovers', async () => {
           const result = await orError(client.update('tea', () => ({ title })));

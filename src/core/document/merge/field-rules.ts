@@ -7,7 +7,7 @@
  * A rule also holds for everything inside its field. The longest path decides, and then a name before `*`.
  */
 
-import { parseFieldPath } from '../json/field-paths.ts';
+import { formatFieldPath, parseFieldPath, splitFieldPath } from '../json/field-paths.ts';
 
 export type FieldRuleName = 'counter' | 'set' | 'latest' | 'conflict';
 export type FieldRules = Readonly<Record<string, FieldRuleName>>;
@@ -48,4 +48,21 @@ function scopeOf(patterns: readonly Pattern[], outer: FieldRuleName): FieldRuleS
   };
   const hasTallies = [rule, ...patterns.map(([, own]) => own)].some((each) => each === 'counter' || each === 'set');
   return { rule, hasTallies, inside };
+}
+
+/** A rule such as `name -> title` says that an app's `upgrade` makes one field from another (declared-moves.ts). */
+interface DeclaredMove {
+  readonly from: readonly string[];
+  readonly to: readonly string[];
+}
+
+export function listDeclaredMoves(rules: object | null | undefined): DeclaredMove[] {
+  return Object.keys(rules ?? {}).flatMap((rule) => {
+    const [from, to] = rule.split('->').map((path) => splitFieldPath(path.trim()));
+    return from && to ? { from, to } : [];
+  });
+}
+
+export function formatDeclaredMove({ from, to }: DeclaredMove): string {
+  return `${formatFieldPath(from)} -> ${formatFieldPath(to)}`;
 }

@@ -35,6 +35,7 @@ import {
   type ResolvableLeaf,
 } from './conflict-resolution.ts';
 import { withFewHeads } from './crowded-heads.ts';
+import { wouldHideMovedField } from './declared-moves.ts';
 import { encodeTombstoneVersions, wasWrittenAnew, withCounts } from './deleted-counts.ts';
 import { deletionsOfDocument, findPrevailingDeletion, readTombstones, type Tombstone } from './deletions.ts';
 import {
@@ -123,7 +124,7 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   const whole = sides.map((side, at) =>
     text && 'text' in chosenBodies[at]! ? { ...side, value: { ...side.value, text: '' } } : side,
   );
-  if (hasEditAgainstUpgrade(whole)) return () => ({ kind: 'kept' });
+  if (hasEditAgainstUpgrade(whole) || wouldHideMovedField(whole, history.rules)) return () => ({ kind: 'kept' });
   const texts = text && planTextFieldMerge(text, sides, chosenBodies, history);
   const dropped = tombstones.flatMap(({ vector }) => vector.dropped ?? []);
   // Field versions may still show that only one side has written the text. Not so in a save, where `latest` would drop words.

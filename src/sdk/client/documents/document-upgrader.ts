@@ -17,9 +17,10 @@ import type { CouchQuery } from '../live/live-query.ts';
 import type { Call, Settings } from '../types/client-types.ts';
 import { differingNames, isSameValue } from './document-differences.ts';
 import type { DatabaseNameAndCallExecutor } from './document-lists.ts';
+import { requireMoveRules } from './move-rules.ts';
 import { findMovedFields } from './moved-fields.ts';
 import { claimOf, isWithinLimits, type UpgradeClaim, type WriteShapes } from './upgrade-claims.ts';
-import { runUpgrade, unstableUpgradeError } from './upgrade-function.ts';
+import { definitionOf, runUpgrade, unstableUpgradeError } from './upgrade-function.ts';
 
 type Upgrade = (document: never) => unknown;
 
@@ -74,16 +75,21 @@ export class DocumentUpgrader {
   checkQuery({ fields, selector, sort = [] }: CouchQuery): void {
     if (fields) this.#refuse('`upgrade` needs whole documents, and a query with `fields` gives parts of stored ones.');
     const sorted = sort.flatMap((each) => (isJsonObject(each) ? Object.keys(each) : each));
-    this.checkFields([...selectedFieldsOf(selector), ...sorted]);
+    const reason = this.#whyUnstable([...selectedFieldsOf(selector), ...sorted]);
+    if (reason) this.#refuse(reason);
   }
 
-  /** For the paths by which a node would judge. @throws RequestError 400 `not_upgraded` */
-  checkFields(paths: readonly string[]): void {
+  /** A patch of a moved field would stay hidden behind the old name. @throws RequestError 400 `not_upgraded` */
+  checkPatchedPaths(paths: readonly string[]): void {
+    const reason = this.#whyUnstable(paths);
+    if (reason) throw invalidCallError(reason, 'not_upgraded');
+  }
+
+  #whyUnstable(paths: readonly string[]): string | undefined {
     const names = paths.map((path) => splitFieldPath(path)[0]!);
     const name = names.find((each) => each[0] !== '_' && !this.#stableFields?.includes(each));
-    if (name === undefined) return;
-    this.#refuse(
-      `A node sees "${name}" as it is stored. If \`upgrade\` never changes it, name it in \`stableFields\`.`,
+    return (
+      name && `A node sees "${name}" as it is stored. If \`upgrade\` never changes it, name it in \`stableFields\`.`
     );
   }
 
@@ -125,10 +131,11 @@ export class DocumentUpgrader {
 
   /** @throws RequestError 400 `not_upgraded` */
   #claimOf(probed: JsonObject, shapes: WriteShapes): UpgradeClaim | undefined {
-    const claim = claimOf(
-      findMovedFields(probed, this.#upgrade as never, (each) => this.#copyOf(each)),
-      shapes,
-    );
+    const definition = definitionOf(this.#target.calls.options.app, this.#target.database);
+    const options = { copy: (each: JsonObject) => this.#copyOf(each), fields: definition?.fields };
+    const moved = findMovedFields(probed, this.#upgrade as never, options);
+    if (definition?.upgrade === this.#upgrade) requireMoveRules(moved, definition);
+    const claim = claimOf(moved, shapes);
     if (claim === undefined || isWithinLimits(claim)) return claim;
     this.#refuse(
       `\`upgrade\` changes more fields of "${probed._id}" than a client can tell a node, so a concurrent edit could be lost.`,

@@ -3,7 +3,8 @@
  * writes, so that an old app's concurrent value hides none of theirs (core/document/merge/renamed-fields.ts).
  *
  * An old field is one that the document has, or that the upgrade asks for, and that its result lacks. So the name of a missing field
- * stays unknown if the upgrade looks for it only in a copy of its argument. A document that still has the field brings a warning of that.
+ * stays unknown if the upgrade looks for it only in a copy of its argument. A document that still has the field brings a warning of that,
+ * and a rule of the database can name the move (move-rules.ts).
  */
 
 import {
@@ -12,6 +13,7 @@ import {
   valueAtFieldPath,
 } from '../../../core/document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../../../core/document/json/json-values.ts';
+import { listDeclaredMoves } from '../../../core/document/merge/field-rules.ts';
 import type { MovedField } from '../../../core/document/merge/renamed-fields.ts';
 import { differingNames, isSameValue } from './document-differences.ts';
 import { runUpgrade } from './upgrade-function.ts';
@@ -31,8 +33,8 @@ interface Trial {
 
 /** As many as the version vectors of an object remember. Each costs at least two calls of the upgrade. */
 const triedFieldsMax = 250;
-/** An upgrade may take only one type, or ask only whether a value is true. */
-const madeUpValues = ['?', 0, true, ['?']];
+/** An upgrade may take only one type, split a text into words, or ask only whether a value is true. */
+const madeUpValues = ['? ? ?', 0, true, ['?']];
 
 const isOrdinary = (name: string) => name[0] !== '_';
 const copyByJson: Copy = (document) => JSON.parse(JSON.stringify(document));
@@ -42,8 +44,18 @@ const withValue = (document: JsonObject, path: Path, value: unknown) =>
 /** The old fields that have been checked for the warning, each with the source of its upgrade. */
 const checkedFields = new Set<string>();
 
-/** @param copy gives a document as it would be stored */
-export function findMovedFields(stored: JsonObject, upgrade: Upgrade, copy = copyByJson): MovedField[] {
+interface TrialOptions {
+  /** Gives a document as it would be stored. */
+  readonly copy?: Copy;
+  /** The `fields` of the app's config file. A move that they name needs no warning. */
+  readonly fields?: object | undefined;
+}
+
+export function findMovedFields(
+  stored: JsonObject,
+  upgrade: Upgrade,
+  { copy = copyByJson, fields }: TrialOptions = {},
+): MovedField[] {
   const tried = (document: JsonObject) => unlessThrown(() => copy(runUpgrade(upgrade, copy(document))));
   const readsIn = (document: JsonObject) => {
     const paths: Path[] = [];
@@ -54,9 +66,17 @@ export function findMovedFields(stored: JsonObject, upgrade: Upgrade, copy = cop
   if (upgraded === undefined) return [];
   const trial = { readsIn, stored, tried, upgraded };
   const moved = movedFieldsIn(trial);
-  for (const { from } of moved)
+  for (const { from } of movesWithoutRule(moved, fields))
     if (valueAtFieldPath(stored, from) !== undefined) warnIfUnknownLater(from, upgrade, trial);
   return moved;
+}
+
+/** The rule for an old object holds for the fields inside it. */
+export function movesWithoutRule(moved: readonly MovedField[], fields: object | undefined): MovedField[] {
+  const declared = listDeclaredMoves(fields);
+  return moved.filter(
+    (move) => !declared.some(({ from, to }) => to[0] === move.to && from.every((name, at) => name === move.from[at])),
+  );
 }
 
 /** An upgrade need not cope with a made-up document. */

@@ -5,16 +5,20 @@ import { parseSharedDatabaseName } from '../people/shared-database-names.ts';
 import type { AppVersion } from '../types/client-types.ts';
 
 type Upgrade<Document> = (document: Document) => Document;
+export type UpgradeDefinition = NonNullable<AppVersion['perUser']>;
 
-/** The `upgrade` that the app's config file declares for a database. */
+/** What the app's config file declares for a database. */
+export function definitionOf(app: AppVersion | undefined, database: string): UpgradeDefinition | undefined {
+  const template = parseSharedDatabaseName(database)?.template;
+  const ofUser = database.startsWith(app?.perUserPrefix ?? 'userdb-') ? app?.perUser : undefined;
+  return app?.databases?.[database] ?? (template ? app?.templates?.[template] : ofUser);
+}
+
 export function declaredUpgradeOf<Document>(
   app: AppVersion | undefined,
   database: string,
 ): Upgrade<Document> | undefined {
-  const template = parseSharedDatabaseName(database)?.template;
-  const ofUser = database.startsWith(app?.perUserPrefix ?? 'userdb-') ? app?.perUser : undefined;
-  const definition = app?.databases?.[database] ?? (template ? app?.templates?.[template] : ofUser);
-  return definition?.upgrade as Upgrade<Document> | undefined;
+  return definitionOf(app, database)?.upgrade as Upgrade<Document> | undefined;
 }
 
 /** A function that lists the fields of its result leaves out those with an underscore. They stay, or the next write would delete the attachments. */

@@ -18,6 +18,9 @@ export type Rev = string & { readonly [kind]?: 'rev' };
 interface UpgradeDefinition {
   /** Counts where a call of `database` names none. */
   readonly upgrade?: ((document: never) => unknown) | undefined;
+  /** These two tell whether nodes know the fields that `upgrade` moves. */
+  readonly fields?: object | undefined;
+  readonly resolver?: string | undefined;
 }
 
 /** An app and its version, usually the export of its config file. Each database gets the `upgrade` that this declares for it. */

@@ -1,10 +1,12 @@
 /** The state behind each database that an app opens on a browser device: the user's replica, its sync and status. */
 
+import type { MovedField } from '../../../core/document/merge/renamed-fields.ts';
 import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
 import { invalidCallError, NoAnswerError, RequestError } from '../../client/client-errors.ts';
+import { requireMoveRules } from '../../client/documents/move-rules.ts';
 import { findMovedFields } from '../../client/documents/moved-fields.ts';
 import { SideReads } from '../../client/documents/removal.ts';
-import { runUpgrade, unstableUpgradeError } from '../../client/documents/upgrade-function.ts';
+import { definitionOf, runUpgrade, unstableUpgradeError } from '../../client/documents/upgrade-function.ts';
 import { anonymousDatabaseCreatorHash, parseSharedDatabaseName } from '../../client/people/shared-database-names.ts';
 import { clientDatabaseUrlPath } from '../../client/requests/url-paths.ts';
 import { onAbort } from '../../client/requests/waiting.ts';
@@ -91,6 +93,8 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   #stallTimer: ReturnType<typeof setTimeout> | undefined;
   #loading: Promise<void> | undefined;
   #running: AbortController | undefined;
+  /** A write asks several times for the upgrade of one revision, and its moves need only one check. */
+  #checkedRevision: string | undefined;
 
   constructor(components: DeviceComponents, name: string) {
     super();
@@ -405,7 +409,16 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     const isChecked = this.#components.app !== undefined && body !== version.body;
     if (isChecked && body !== validateAndSerializeDocument(this.parseDocument(id, { ...version, body })))
       throw unstableUpgradeError(id);
+    const definition = definitionOf(this.#components.app, this.givenName);
+    if (definition?.upgrade === this.#options.upgrade && version.rev !== this.#checkedRevision)
+      requireMoveRules(this.#movedFieldsOf(id, version), definition!);
+    this.#checkedRevision = version.rev;
     return body;
+  }
+
+  #movedFieldsOf(id: string, version: SyncedRevision): MovedField[] {
+    const fields = definitionOf(this.#components.app, this.givenName)?.fields;
+    return findMovedFields(storedDocumentOf(id, version), this.#options.upgrade as never, { fields });
   }
 
   #replicaOf(user: string | undefined): DeviceReplica {
@@ -424,7 +437,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
       get upgradedBodyOf() {
         return options.upgrade && upgraded;
       },
-      movedFieldsOf: (id, version) => findMovedFields(storedDocumentOf(id, version), options.upgrade as never),
+      movedFieldsOf: (id, version) => this.#movedFieldsOf(id, version),
     });
   }
 
