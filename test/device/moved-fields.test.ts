@@ -256,17 +256,6 @@ it('an upgrade that looks for an old field in a copy needs the rule, and gets on
   expect(warn.mock.calls).toEqual([[expect.stringContaining('moves "caption"')]]);
 });
 
-it.each([
-  ['both apps edit other fields', { title: 'milk' }, { done: true }, { note: 'cold' }],
-  ['the old app has seen the title', { title: 'milk' }, { done: true }, { caption: 'oat' }],
-  ['the document uses both names', { caption: 'a', title: 'milk' }, { title: 'soy' }, { caption: 'oat' }],
-])('the rule for a move makes no conflict if %s', async (_, first, ...edits) => {
-  const list = await ShoppingList.create(world, { 'caption -> title': 'conflict' }, first);
-  const people = [await list.person(false), await list.person(false)];
-  for (const [at, person] of people.entries()) await person.patch({ set: edits[at] as Fields });
-  expect(await list.sidesAfter(...people)).toEqual([Object.assign({}, first, ...edits)]);
-});
-
 it.each(['old app', 'version 2'])(
   'the old shape, which a restore puts back, hides no offline edit of the %s',
   async (writer) => {

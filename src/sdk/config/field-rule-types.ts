@@ -49,7 +49,7 @@ type RulesAt<All extends Place> = {
 };
 
 /** An old field is no part of the type, so only the new one is checked. */
-type MoveRules<Body> = { readonly [Move in `${string} -> ${Body extends unknown ? Names<Body> : never}`]?: 'conflict' };
+type MoveRules<Body> = { readonly [Move in `${string} -> ${Extract<Places<Body, '*'>, Place>['at']}`]?: 'conflict' };
 
 /** Only a number can be a `counter`, and only an array a `set`. */
 export type FieldRulesOf<Body> = RulesAt<Extract<Places<Body, '*'>, Place>> &

@@ -31,6 +31,8 @@ export interface Caller {
   readonly firstAttemptMs: number | undefined;
   /** The parameter of this name; see claimed-upgrades.ts. @throws TercetError `bad_request` */
   readonly upgrades: unknown;
+  /** Whether the call names the app that has sent it. */
+  readonly namesApp: boolean;
   /** Whether the call is too short to hold a document that needs time slices. */
   readonly hasShortArguments: boolean;
   newId(): string;

@@ -173,6 +173,7 @@ export function buildDocumentEdit(
     requestKey,
     firstAttemptMs,
     upgrade: deleted ? undefined : upgrade,
+    isOutsideApp: !upgrade && !caller.namesApp,
     author,
   };
 }

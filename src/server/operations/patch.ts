@@ -53,6 +53,7 @@ export async function patchDocument(
     {
       id,
       author,
+      isOutsideApp: !caller.namesApp,
       key: await keyOfPatch(caller, { id, ...named }),
       isRetry,
       remembersKey,

@@ -152,6 +152,8 @@ export interface DocumentEdit extends ValidatableWrite {
   readonly firstAttemptMs?: number | undefined;
   /** What the `upgrade` of the writer's app does to the document, if the writer tells that. */
   readonly upgrade?: ClaimedUpgrade | undefined;
+  /** The writer names neither an app nor its `upgrade`, as a script does; see hidden-edits.ts. */
+  readonly isOutsideApp?: boolean | undefined;
   /** The edit stands for a patch (patch-queue.ts). With `repeated`, `base` is the revision that an earlier attempt has made. */
   readonly patch?: 'new' | 'repeated' | undefined;
   /** Set by the database, which writes the edit again when its batch has left the state of its text to a thread. */

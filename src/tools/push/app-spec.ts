@@ -168,7 +168,7 @@ function replicationOf(definition: JsonObject): JsonObject {
     ...settings,
     strategy,
     resolver,
-    fields: fields && { ...fields, ...foundMoveRulesOf(definition) },
+    fields: fields && { ...foundMoveRulesOf(definition), ...fields },
   });
   const hasQuorums = 'quorum' in completeReplication(replication);
   return hasQuorums && preset === undefined ? { quorum: 'strict', ...replication } : replication;

@@ -1,44 +1,101 @@
 /**
  * The rules of `fields` that name a move of an app's `upgrade`, such as `"name -> title": "conflict"`. A writer who knows the move
- * records it in the version vectors (renamed-fields.ts). The rule stands in for that record when the writer does not:
+ * records the removal of the old field with each write of the new one (renamed-fields.ts). For any other writer, the merge does that:
  *
  *     {title: milk} ── {title: soy}                 PouchDB, or a plain PUT
- *                  └── {title: milk, name: oat}     Ben's old app. The upgrade would show the merge as oat, so both sides stay
+ *                  └── {title: milk, name: oat}     Ben's old app. The upgrade would show the merge as oat, so `name` is contested
  */
 
-import { findUnseenFieldWrites } from './field-merge.ts';
-import { type FieldRules, listDeclaredMoves } from './field-rules.ts';
+import { valueAtFieldPath } from '../json/field-paths.ts';
+import { isJsonObject, type JsonObject } from '../json/json-values.ts';
+import { fieldValueComparisonKey, findUnseenFieldWrites } from './field-merge.ts';
+import { type DeclaredMove, type FieldRules, listDeclaredMoves } from './field-rules.ts';
 import {
   createSeenWritePredicate,
+  type FieldWriteId,
+  isMovedWrite,
   isUpgradeWrite,
   listVersionVectorWriteIds,
   type VersionedField,
+  versionedFieldNamesOf,
   versionedSubfieldOf,
 } from './field-versions.ts';
+import { asMovedWrite, fieldAt, reachablePathOf, withVectorAt } from './renamed-fields.ts';
 
-/** Whether a merge would put one side's old field beside a value of another side that it hides. */
-export function wouldHideMovedField(sides: readonly VersionedField[], rules: FieldRules | undefined): boolean {
-  return listDeclaredMoves(rules).some(({ from, to }) => {
-    const fields = sides.map((side) => ({
-      old: from.reduce(versionedSubfieldOf, side),
-      next: to.reduce(versionedSubfieldOf, side),
-    }));
-    return fields.some((own) => {
-      const heads = writesWithoutRemoval(own.next, own.old);
-      const hides = ({ next, old }: typeof own) =>
-        old.value !== undefined &&
-        old.value !== own.old.value &&
-        findUnseenFieldWrites([own.old], old) &&
-        findUnseenFieldWrites([next], { value: undefined, vector: { heads, past: [] } });
-      return heads.length > 0 && fields.some(hides);
-    });
+type Path = readonly string[];
+
+/** Gives the same list if no side's old field would hide a value of another side. */
+export function withMissingRemovals(
+  sides: readonly VersionedField[],
+  rules: FieldRules | undefined,
+): readonly VersionedField[] {
+  let result = sides;
+  for (const { from, to } of listDeclaredMoves(rules)) {
+    const targets = pathsMatching(to, sides);
+    for (const path of pathsMatching(from, sides)) result = withRemovalsAt(path, targets, result);
+  }
+  return result.some((side, at) => side !== sides[at]) ? result : sides;
+}
+
+function pathsMatching([first, ...below]: Path, fields: readonly VersionedField[]): Path[] {
+  if (first === undefined) return [[]];
+  return [...(first === '*' ? versionedFieldNamesOf(fields) : [first])].flatMap((name) => {
+    const inner = fields.map((field) => versionedSubfieldOf(field, name));
+    return pathsMatching(below, inner).map((rest) => [name, ...rest]);
   });
 }
 
-/** People's writes of the new name that are no writes of the old one. A side that has both names has chosen that itself. */
-function writesWithoutRemoval(next: VersionedField, { value, vector }: VersionedField) {
-  if ((value ?? null) !== null) return [];
-  // A field that was never there lists the birth of its object, which is no removal.
-  const isRecorded = createSeenWritePredicate(vector.heads.length > 0 ? listVersionVectorWriteIds(vector) : []);
-  return next.vector.heads.filter((head) => !isUpgradeWrite(head) && !isRecorded(head));
+function withRemovalsAt(from: Path, targets: readonly Path[], sides: readonly VersionedField[]): VersionedField[] {
+  const holders = sides.filter((side) => fieldAt(side, from).value !== undefined);
+  return sides.map((side) => {
+    const own = fieldAt(side, from);
+    // A side that has both names hides the new one itself, or uses both.
+    if ((own.value ?? null) !== null) return side;
+    const rivals = holders.filter((other) => {
+      const old = fieldAt(other, from);
+      return old.value !== own.value && findUnseenFieldWrites([own], old);
+    });
+    if (rivals.length === 0) return side;
+    const recorded = listVersionVectorWriteIds(own.vector).filter(isMovedWrite);
+    const removal = targets
+      .flatMap((to) => hiddenWritesAt(to, side, { rivals, sides }))
+      .map((write) => asMovedWrite(write, false))
+      .find((moved) => !recorded.some((each) => asMovedWrite(each, false) === moved));
+    if (removal === undefined) return side;
+    const path = reachablePathOf(side, from);
+    const { vector } = fieldAt(side, path);
+    return withVectorAt(side, path, { ...vector, heads: [...new Set([...vector.heads, removal])] });
+  });
+}
+
+/** The writes of people that some rival has not seen, and that no side has replaced. */
+function hiddenWritesAt(
+  to: Path,
+  side: VersionedField,
+  { rivals, sides }: Readonly<Record<'rivals' | 'sides', readonly VersionedField[]>>,
+): FieldWriteId[] {
+  const isUnseenBy = (rival: VersionedField, write: FieldWriteId) =>
+    findUnseenFieldWrites([fieldAt(rival, to)], { value: undefined, vector: { heads: [write], past: [] } });
+  const isReplaced = createSeenWritePredicate(sides.flatMap((each) => fieldAt(each, to).vector.past));
+  return fieldAt(side, to).vector.heads.filter(
+    (write) => !isUpgradeWrite(write) && !isReplaced(write) && rivals.some((rival) => isUnseenBy(rival, write)),
+  );
+}
+
+/**
+ * The move whose old field an edit keeps, although it gives the new one another value. An old value such as `false` or `null`
+ * usually hides nothing, and a path with `*` or an object does not tell which values belong together.
+ */
+export function findMoveThatHidesEdit(
+  [before, after]: readonly [JsonObject, JsonObject],
+  moves: readonly DeclaredMove[],
+): DeclaredMove | undefined {
+  return moves.find(({ from, to }) => {
+    const [old, value] = [valueAtFieldPath(after, from), valueAtFieldPath(after, to)];
+    if (!old || value === undefined || isJsonObject(value)) return false;
+    const isSame = (one: unknown, other: unknown) => fieldValueComparisonKey(one) === fieldValueComparisonKey(other);
+    return (
+      isSame(old, valueAtFieldPath(before, from)) && !isSame(value, old) && !isSame(value, valueAtFieldPath(before, to))
+    );
+  });
 }

@@ -51,18 +51,24 @@ function scopeOf(patterns: readonly Pattern[], outer: FieldRuleName): FieldRuleS
 }
 
 /** A rule such as `name -> title` says that an app's `upgrade` makes one field from another (declared-moves.ts). */
-interface DeclaredMove {
+export interface DeclaredMove {
   readonly from: readonly string[];
   readonly to: readonly string[];
 }
 
+const arrow = ' -> ';
+
+export const isMoveRule = (key: string) => key.includes(arrow);
+
 export function listDeclaredMoves(rules: object | null | undefined): DeclaredMove[] {
-  return Object.keys(rules ?? {}).flatMap((rule) => {
-    const [from, to] = rule.split('->').map((path) => splitFieldPath(path.trim()));
-    return from && to ? { from, to } : [];
-  });
+  return Object.keys(rules ?? {})
+    .filter(isMoveRule)
+    .map((rule) => {
+      const [from, to] = rule.split(arrow).map(splitFieldPath);
+      return { from: from!, to: to! };
+    });
 }
 
 export function formatDeclaredMove({ from, to }: DeclaredMove): string {
-  return `${formatFieldPath(from)} -> ${formatFieldPath(to)}`;
+  return formatFieldPath(from) + arrow + formatFieldPath(to);
 }

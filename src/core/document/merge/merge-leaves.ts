@@ -35,7 +35,7 @@ import {
   type ResolvableLeaf,
 } from './conflict-resolution.ts';
 import { withFewHeads } from './crowded-heads.ts';
-import { wouldHideMovedField } from './declared-moves.ts';
+import { withMissingRemovals } from './declared-moves.ts';
 import { encodeTombstoneVersions, wasWrittenAnew, withCounts } from './deleted-counts.ts';
 import { deletionsOfDocument, findPrevailingDeletion, readTombstones, type Tombstone } from './deletions.ts';
 import {
@@ -54,6 +54,7 @@ import {
   mergedFieldsToDocument,
   parseRevisionBody,
   type RevisionBodyAndAttachments,
+  type VersionedField,
 } from './field-versions.ts';
 import { ruledMergeSides } from './ruled-revisions.ts';
 import { formatTallies } from './tallied-fields.ts';
@@ -81,8 +82,11 @@ export interface LeafMergeInput {
   readonly history: DocumentHistoryReader;
   /** Makes a merge also of leaves that add nothing, in place of ending them. */
   readonly joinsAllSides?: boolean;
-  /** A device leaves the counts of tombstones to the nodes, whose validation functions would take them for its own edit. */
-  readonly omitsDeletedCounts?: boolean;
+  /**
+   * A device leaves the counts of tombstones and the removals of moved fields to the nodes, whose validation functions would take
+   * them for its own edit.
+   */
+  readonly isOfDevice?: boolean;
 }
 
 interface Side extends RevisionWithFieldVersions {
@@ -104,7 +108,7 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   const live = leaves.filter(({ deleted }) => !deleted).sort(compareLeavesByWinnerRule);
   const tombstones = live.length > 0 ? readTombstones(leaves, history) : [];
   const deletion = deletionOfAll(live, tombstones, history);
-  const counted = deletionsOfDocument(input.omitsDeletedCounts ? [] : tombstones).filter(({ vector }) => vector.counts);
+  const counted = deletionsOfDocument(input.isOfDevice ? [] : tombstones).filter(({ vector }) => vector.counts);
   if (deletion || (live.length < 2 && counted.length === 0)) return () => deletion ?? { kind: 'settled' };
   const defaults = supersededDefaultsAmong(live.map(({ revision }) => revision));
   if (defaults.length > 0) return () => endOf(defaults, input);
@@ -124,7 +128,12 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   const whole = sides.map((side, at) =>
     text && 'text' in chosenBodies[at]! ? { ...side, value: { ...side.value, text: '' } } : side,
   );
-  if (hasEditAgainstUpgrade(whole) || wouldHideMovedField(whole, history.rules)) return () => ({ kind: 'kept' });
+  if (hasEditAgainstUpgrade(whole)) return () => ({ kind: 'kept' });
+  const withRemovals = withMissingRemovals(whole, history.rules);
+  const addsRemovals = withRemovals !== whole;
+  // A text is merged apart from the fields, so no removal could contest it.
+  if (addsRemovals && (input.isOfDevice || whole.some((side, at) => side !== sides[at])))
+    return () => ({ kind: 'kept' });
   const texts = text && planTextFieldMerge(text, sides, chosenBodies, history);
   const dropped = tombstones.flatMap(({ vector }) => vector.dropped ?? []);
   // Field versions may still show that only one side has written the text. Not so in a save, where `latest` would drop words.
@@ -138,7 +147,10 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
       fields[at]!.text !== chosenBodies[at]!.text &&
       !history.isSynthetic &&
       !descendsFromTextMerge(history.graph, chosen[at]!.revision);
-    const goals = goalsOf(sides, fields, { dropped, history, takesFirstText });
+    const compared = addsRemovals ? withRemovals : sides;
+    const goals = goalsOf(sides, fields, { compared, dropped, history, takesFirstText });
+    // Once the old app's side has taken the new value, only the stored removal keeps the sides apart.
+    if (addsRemovals && !goals.every(({ recordsAllWrites }) => recordsAllWrites)) return { kind: 'kept' };
     // By contents alone, one pair of sides may say that a field was added, and another that it was removed. Replicas that can compare
     // different pairs would undo each other's changes for ever. A merge that leaves fewer sides cannot repeat.
     const isInDoubt = sides.length < live.length && !sides.some(({ stored }) => stored);
@@ -242,6 +254,8 @@ interface Goal {
   /** It is the first merge of a text on its branch (text/text-merge-flag.ts). */
   readonly isFlagged: boolean;
   readonly state: SideState;
+  /** A write that the leaf lacks is reason enough for a new revision. */
+  readonly recordsAllWrites: boolean;
 }
 
 type SideState =
@@ -255,6 +269,8 @@ type SideState =
 type Next = Omit<MultiParentRevision, 'parents' | 'revision'>;
 
 interface GoalOptions {
+  /** The sides with the writes that the merge adds to them. */
+  readonly compared: readonly VersionedField[];
   readonly dropped: readonly FieldVersionVector[];
   readonly history: DocumentHistoryReader;
   readonly takesFirstText: (at: number) => boolean;
@@ -264,12 +280,12 @@ interface GoalOptions {
 function goalsOf(
   sides: readonly Side[],
   texts: readonly JsonObject[],
-  { dropped, history: { digest, rules }, takesFirstText }: GoalOptions,
+  { compared, dropped, history: { digest, rules }, takesFirstText }: GoalOptions,
 ): readonly Goal[] {
   const ownTexts = sides.map((_, at) => canonicalStoredJson(texts[at] ?? {}));
   const [scope, times] = [documentRuleScope(rules), joinWriteTimes(sides.map(({ vector }) => vector))];
   const options = { dropped, scope, times, sidesMax: updatedSidesMax };
-  const joined = mergeDocumentsByField(sides, ownTexts, options);
+  const joined = mergeDocumentsByField(compared, ownTexts, options);
   const talliesOf = (field: Pick<Side, 'vector'>) => (scope.hasTallies ? formatTallies(field.vector) : '');
   const stubs = latestStubsOf(sides);
   // Borrowed field versions do not tell of their side's text.
@@ -310,6 +326,7 @@ function goalsOf(
       absorbed: others.map((other) => other.leaf),
       borrowed: ((isContested || side.hasDeletedCounts) && writes + tallies) || undefined,
       isFlagged: takesFirstText(result.indexes[0]!),
+      recordsAllWrites: areVersionsWanted && fieldVersions !== undefined,
       state: rank < updatedSidesMax ? stateOfSide(side, { areVersionsWanted, next, result, tallies }) : 'current',
     };
   });

@@ -95,15 +95,19 @@ function createSameValuePredicate(): (one: unknown, other: unknown) => boolean {
   return (one, other) => textOf(one) === textOf(other);
 }
 
-const fieldAt = (revision: VersionedField, path: Path) => path.reduce(versionedSubfieldOf, revision);
+export const fieldAt = (revision: VersionedField, path: Path) => path.reduce(versionedSubfieldOf, revision);
 
 /** A merge looks only into objects that both sides have. So the first missing object stands for the fields inside it. */
-function reachablePathOf(revision: VersionedField, path: Path): Path {
+export function reachablePathOf(revision: VersionedField, path: Path): Path {
   const end = path.findIndex((_, at) => !isJsonObject(fieldAt(revision, path.slice(0, at + 1)).value));
   return end < 0 ? path : path.slice(0, end + 1);
 }
 
-function withVectorAt(field: VersionedField, [name, ...below]: Path, vector: FieldVersionVector): VersionedField {
+export function withVectorAt(
+  field: VersionedField,
+  [name, ...below]: Path,
+  vector: FieldVersionVector,
+): VersionedField {
   if (name === undefined) return { ...field, vector };
   const inner = withVectorAt(versionedSubfieldOf(field, name), below, vector);
   return { ...field, vector: withMemberVectors(field.vector, [[name, inner.vector]]) };

@@ -3,29 +3,52 @@
  * the rules for the moves that show in an empty document. The file has to name the others, and a write that meets one says so.
  */
 
-import { type FieldRules, formatDeclaredMove } from '../../../core/document/merge/field-rules.ts';
-import type { MovedField } from '../../../core/document/merge/renamed-fields.ts';
+import { buildDocumentFromFieldPaths, formatFieldPath } from '../../../core/document/json/field-paths.ts';
+import type { JsonObject } from '../../../core/document/json/json-values.ts';
+import { type DeclaredMove, type FieldRules, formatDeclaredMove } from '../../../core/document/merge/field-rules.ts';
 import { invalidCallError } from '../client-errors.ts';
-import { findMovedFields, movesWithoutRule } from './moved-fields.ts';
-import type { UpgradeDefinition } from './upgrade-function.ts';
+import { isSameValue } from './document-differences.ts';
+import { type FoundMove, findMovedFields, movesWithoutRule, unlessThrown } from './moved-fields.ts';
+import { runUpgrade, type UpgradeDefinition } from './upgrade-function.ts';
 
+const emptyDocument = { _id: 'a' };
 const foundRules = new WeakMap<UpgradeDefinition, FieldRules>();
 
-const rulesFor = (moved: readonly MovedField[]): FieldRules =>
-  Object.fromEntries(moved.map(({ from, to }) => [formatDeclaredMove({ from, to: [to] }), 'conflict']));
+const asDeclared = ({ from, target }: FoundMove) => ({ from, to: target });
+const rulesFor = (moves: readonly DeclaredMove[]): FieldRules =>
+  Object.fromEntries(moves.map((move) => [formatDeclaredMove(move), 'conflict']));
 
-export function foundMoveRulesOf({ upgrade }: UpgradeDefinition): FieldRules {
-  return rulesFor(upgrade ? findMovedFields({ _id: 'a' }, upgrade as never) : []);
+export function foundMoveRulesOf({ fields, upgrade }: UpgradeDefinition): FieldRules {
+  const moved = upgrade ? findMovedFields(emptyDocument, upgrade as never) : [];
+  // After a second rename, the writers of the first new name are old apps too.
+  const betweenOldNames = moved.flatMap((one) =>
+    moved.filter((other) => outranks(one, other, upgrade as never)).map(({ from }) => ({ from: one.from, to: from })),
+  );
+  // The type of the documents lacks the old name, so the file cannot give it a rule.
+  const ofOldNames = moved.flatMap(({ from, isRename, target }) => {
+    const rule = Object.entries(fields ?? {}).find(([path]) => path === formatFieldPath(target))?.[1];
+    return isRename && rule ? [[formatFieldPath(from), rule]] : [];
+  });
+  return { ...Object.fromEntries(ofOldNames), ...rulesFor([...moved.map(asDeclared), ...betweenOldNames]) };
+}
+
+function outranks(one: FoundMove, other: FoundMove, upgrade: (document: JsonObject) => JsonObject): boolean {
+  if (one === other || !isSameValue(one.target, other.target)) return false;
+  const valueWith = (...moves: FoundMove[]) => {
+    const fields = moves.map(({ from }, at) => [from, `${at}`] as const);
+    return unlessThrown(() => runUpgrade(upgrade, buildDocumentFromFieldPaths(fields, emptyDocument))[one.to]);
+  };
+  return valueWith(one) !== undefined && isSameValue(valueWith(one), valueWith(one, other));
 }
 
 /** @throws RequestError 400 `not_upgraded` */
-export function requireMoveRules(moved: readonly MovedField[], definition: UpgradeDefinition): void {
-  const { fields, resolver = 'merge' } = definition;
-  if (!fields && resolver !== 'merge' && resolver !== 'text') return;
+export function requireMoveRules(moved: readonly FoundMove[], definition: UpgradeDefinition): void {
+  const { fields = {}, resolver = 'merge' } = definition;
+  if (Object.keys(fields).length === 0 && resolver !== 'merge' && resolver !== 'text') return;
   if (!foundRules.has(definition)) foundRules.set(definition, foundMoveRulesOf(definition));
-  const missing = movesWithoutRule(moved, { ...fields, ...foundRules.get(definition) });
+  const missing = movesWithoutRule(moved, { ...foundRules.get(definition), ...fields });
   if (missing.length === 0) return;
-  const rules = JSON.stringify(rulesFor(missing));
-  const reason = `Nodes do not know that \`upgrade\` moves a field, so an old app could hide an edit. Add ${rules} to \`fields\` in the config file, and push.`;
+  const rules = JSON.stringify(rulesFor(missing.map(asDeclared)));
+  const reason = `The config file has no rule for a field that \`upgrade\` moves, so an old app could hide an edit. Add ${rules} to \`fields\`, push, and publish the app again.`;
   throw invalidCallError(reason, 'not_upgraded');
 }

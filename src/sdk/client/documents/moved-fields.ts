@@ -13,7 +13,7 @@ import {
   valueAtFieldPath,
 } from '../../../core/document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../../../core/document/json/json-values.ts';
-import { listDeclaredMoves } from '../../../core/document/merge/field-rules.ts';
+import { type DeclaredMove, listDeclaredMoves } from '../../../core/document/merge/field-rules.ts';
 import type { MovedField } from '../../../core/document/merge/renamed-fields.ts';
 import { differingNames, isSameValue } from './document-differences.ts';
 import { runUpgrade } from './upgrade-function.ts';
@@ -21,6 +21,11 @@ import { runUpgrade } from './upgrade-function.ts';
 type Path = readonly string[];
 type Upgrade = (document: JsonObject) => JsonObject;
 type Copy = (document: JsonObject) => JsonObject;
+
+export interface FoundMove extends MovedField {
+  /** The path of `to`, or of the one place inside it that the old field fills. */
+  readonly target: Path;
+}
 
 interface Trial {
   readonly stored: JsonObject;
@@ -55,7 +60,7 @@ export function findMovedFields(
   stored: JsonObject,
   upgrade: Upgrade,
   { copy = copyByJson, fields }: TrialOptions = {},
-): MovedField[] {
+): FoundMove[] {
   const tried = (document: JsonObject) => unlessThrown(() => copy(runUpgrade(upgrade, copy(document))));
   const readsIn = (document: JsonObject) => {
     const paths: Path[] = [];
@@ -71,16 +76,17 @@ export function findMovedFields(
   return moved;
 }
 
-/** The rule for an old object holds for the fields inside it. */
-export function movesWithoutRule(moved: readonly MovedField[], fields: object | undefined): MovedField[] {
+export function movesWithoutRule(moved: readonly FoundMove[], fields: object | undefined): FoundMove[] {
   const declared = listDeclaredMoves(fields);
-  return moved.filter(
-    (move) => !declared.some(({ from, to }) => to[0] === move.to && from.every((name, at) => name === move.from[at])),
-  );
+  const begins = (path: Path, pattern: Path) =>
+    pattern.length <= path.length && pattern.every((name, at) => name === '*' || name === path[at]);
+  const names = (move: FoundMove, { from, to }: DeclaredMove) =>
+    from.length === move.from.length && begins(move.from, from) && begins(move.target, to);
+  return moved.filter((move) => !declared.some((rule) => names(move, rule)));
 }
 
 /** An upgrade need not cope with a made-up document. */
-function unlessThrown<Result>(work: () => Result): Result | undefined {
+export function unlessThrown<Result>(work: () => Result): Result | undefined {
   try {
     return work();
   } catch {
@@ -98,7 +104,7 @@ function warnIfUnknownLater(from: Path, upgrade: Upgrade, trial: Trial): void {
   );
 }
 
-function movedFieldsIn(trial: Trial): MovedField[] {
+function movedFieldsIn(trial: Trial): FoundMove[] {
   const { readsIn, stored, upgraded } = trial;
   const missing = new Map<string, Path>();
   const note = (paths: readonly Path[]) => {
@@ -114,7 +120,7 @@ function movedFieldsIn(trial: Trial): MovedField[] {
   const objects = read.filter((path) => valueAtFieldPath(upgraded, path) === null).map((path) => [path, {}] as const);
   if (objects.length > 0 || !isSameValue(stored, upgraded))
     note(readsIn(buildDocumentFromFieldPaths(objects, upgraded)));
-  const moved: MovedField[] = [];
+  const moved: FoundMove[] = [];
   const idle: Path[] = [];
   for (const from of missing.values()) {
     if (moved.some((each) => each.from.every((name, at) => name === from[at]))) continue;
@@ -129,25 +135,24 @@ function movedFieldsIn(trial: Trial): MovedField[] {
     idle.map((path) => [path, '?']),
     upgraded,
   );
-  for (const from of idle.length > 1 ? idle : [])
-    moved.push(...namesHiddenBy(from, '?', all, trial).map((to) => ({ from, to, isRename: false })));
+  for (const from of idle.length > 1 ? idle : []) moved.push(...movesTo(pathsHiddenBy(from, '?', all, trial), from));
   return moved.filter(({ to }) => isOrdinary(to));
 }
 
 /** Undefined for an optional field of today's shape. */
-function movesOf(from: Path, trial: Trial): MovedField[] | undefined {
+function movesOf(from: Path, trial: Trial): FoundMove[] | undefined {
   const { stored, tried, upgraded } = trial;
   const marker = [{ from }];
   const probed = tried(withValue(upgraded, from, marker));
   if (probed && valueAtFieldPath(probed, from) !== undefined) return undefined;
   const to = Object.keys({ ...probed }).find((name) => isSameValue(probed![name], marker));
-  if (to !== undefined && isRename(from, to, marker, trial)) return [{ from, to, isRename: true }];
+  if (to !== undefined && isRename(from, to, marker, trial)) return [{ from, to, target: [to], isRename: true }];
   const hidden = [
-    ...madeUpValues.flatMap((value) => namesHiddenBy(from, value, upgraded, trial)),
+    ...madeUpValues.flatMap((value) => pathsHiddenBy(from, value, upgraded, trial)),
     // A table of the old values knows no made-up one.
-    ...namesHiddenBy(from, valueAtFieldPath(stored, from), stored, trial),
+    ...pathsHiddenBy(from, valueAtFieldPath(stored, from), stored, trial),
   ];
-  return Array.from(new Set(hidden), (name) => ({ from, to: name, isRename: false }));
+  return movesTo(hidden, from);
 }
 
 /** Objects and shared texts are not one value. */
@@ -162,13 +167,40 @@ function isRename(from: Path, to: string, marker: unknown, { stored, tried, upgr
   );
 }
 
-function namesHiddenBy(from: Path, value: unknown, document: JsonObject, { tried }: Trial): string[] {
-  const once = value === undefined ? undefined : tried(withValue(document, from, value));
+function pathsHiddenBy(from: Path, value: unknown, document: JsonObject, { tried }: Trial): Path[] {
+  const old = withValue(document, from, value);
+  const once = value === undefined ? undefined : tried(old);
   if (once === undefined || valueAtFieldPath(once, from) !== undefined) return [];
   const twice = tried(withValue(once, from, value));
   // An upgrade that joins the old value with the stored one hides neither.
   if (twice !== undefined && !isSameValue(once, twice)) return [];
-  return differingNames(tried(withValue(document, from, undefined)) ?? document, once);
+  const paths = changedLeafPaths(tried(withValue(document, from, undefined)) ?? document, once);
+  const again = paths.length > 0 && tried(old);
+  return paths.filter((path) => {
+    const made = valueAtFieldPath(once, path);
+    const items = Array.isArray(made) && valueAtFieldPath(tried(withValue(old, path, ['!'])), path);
+    // A default such as a random id or the present time differs in each result.
+    return isSameValue(made, valueAtFieldPath(again, path)) && !(Array.isArray(items) && items.includes('!'));
+  });
+}
+
+function changedLeafPaths(before: unknown, after: unknown): Path[] {
+  if (isSameValue(before, after)) return [];
+  const inner = isJsonObject(after) ? differingNames(isJsonObject(before) ? before : {}, after) : [];
+  if (inner.length === 0) return [[]];
+  return inner.flatMap((name) =>
+    changedLeafPaths(valueAtFieldPath(before, [name]), valueAtFieldPath(after, [name])).map((path) => [name, ...path]),
+  );
+}
+
+/** One move for each field of the document, to the place that has all its hidden paths. */
+function movesTo(hidden: readonly Path[], from: Path): FoundMove[] {
+  const targets = new Map<string, Path>();
+  for (const path of hidden) {
+    const end = (targets.get(path[0]!) ?? path).findIndex((name, at) => name !== path[at]);
+    targets.set(path[0]!, (targets.get(path[0]!) ?? path).slice(0, end < 0 ? undefined : end));
+  }
+  return Array.from(targets, ([to, target]) => ({ from, to, target, isRename: false }));
 }
 
 function withWatchedReads(object: JsonObject, path: Path, onRead: (path: Path) => void): JsonObject {

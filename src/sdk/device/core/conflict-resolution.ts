@@ -55,7 +55,7 @@ export function resolveDeviceConflict(given: DeviceDocumentEntry, ofDatabase: De
     const resolution = mergeConflictingLeaves({
       rule,
       history,
-      omitsDeletedCounts: true,
+      isOfDevice: true,
       leaves: [...some.map(toResolvableLeaf), ...tombstones],
     });
     let next = resolution.kind === 'ended' ? resolution.revisions.reduce(end, entry) : entry;

@@ -3,6 +3,7 @@
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
+import { listDeclaredMoves } from '../../../core/document/merge/field-rules.ts';
 import { mergeConflictingLeaves } from '../../../core/document/merge/merge-leaves.ts';
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import type { DeviceWriteContext } from './document-entry.ts';
@@ -20,11 +21,12 @@ export function mergedInto(
   const wanted = parseStoredJson(saving.wanted);
   const present = parseStoredJson(stored);
   // Only the changed fields take part. So a text that was typed without a state of Yjs is merged as a plain one.
-  const names = Object.keys({ ...seen, ...wanted }).filter(
+  const changed = Object.keys({ ...seen, ...wanted }).filter(
     (name) =>
       canonicalDocumentBodyOf({ value: seen[name] }) !== canonicalDocumentBodyOf({ value: wanted[name] }) ||
       (name === 'text' && seen.yjs !== wanted.yjs),
   );
+  const names = withOtherNamesOfMoves(changed, Object.keys(present), context);
   const changedOf = (body: JsonObject) => Object.fromEntries(names.map((name) => [name, body[name]]));
   if (canonicalDocumentBodyOf(changedOf(seen)) === canonicalDocumentBodyOf(changedOf(present)))
     return canonicalDocumentBodyOf({ ...present, ...changedOf(wanted) });
@@ -33,6 +35,16 @@ export function mergedInto(
     context,
   );
   return merged && canonicalDocumentBodyOf({ ...present, ...changedOf(parseStoredJson(merged)) });
+}
+
+/** The old and the new name of a moved field are one value, so a save of one clashes with an unseen change of the other. */
+function withOtherNamesOfMoves(changed: readonly string[], present: readonly string[], { rules }: DeviceWriteContext) {
+  const matching = (names: readonly string[], [first]: readonly string[]) =>
+    names.filter((name) => first === name || first === '*');
+  const moves = listDeclaredMoves(rules).filter(({ from, to }) =>
+    [from, to].some((path) => matching(changed, path)[0]),
+  );
+  return [...changed, ...moves.flatMap(({ from, to }) => [...matching(present, from), ...matching(present, to)])];
 }
 
 /**

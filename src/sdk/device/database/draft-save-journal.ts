@@ -33,9 +33,10 @@ export function* readJournaledDraftSaves(replica: DeviceReplica): Iterable<reado
   }
 }
 
+/** A draft that fails, as by the app's `upgrade`, stays in the journal and holds up no other one. */
 export async function replayJournaledDraftSaves(replica: DeviceReplica): Promise<void> {
-  for (const [saves, remove] of readJournaledDraftSaves(replica)) {
-    await replica.saveAll(saves);
-    remove();
-  }
+  const errors: unknown[] = [];
+  for (const [saves, remove] of readJournaledDraftSaves(replica))
+    await replica.saveAll(saves).then(remove, (error) => errors.push(error));
+  if (errors.length > 0) throw errors[0];
 }

@@ -1,10 +1,9 @@
 /** The state behind each database that an app opens on a browser device: the user's replica, its sync and status. */
 
-import type { MovedField } from '../../../core/document/merge/renamed-fields.ts';
 import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
 import { invalidCallError, NoAnswerError, RequestError } from '../../client/client-errors.ts';
 import { requireMoveRules } from '../../client/documents/move-rules.ts';
-import { findMovedFields } from '../../client/documents/moved-fields.ts';
+import { type FoundMove, findMovedFields } from '../../client/documents/moved-fields.ts';
 import { SideReads } from '../../client/documents/removal.ts';
 import { definitionOf, runUpgrade, unstableUpgradeError } from '../../client/documents/upgrade-function.ts';
 import { anonymousDatabaseCreatorHash, parseSharedDatabaseName } from '../../client/people/shared-database-names.ts';
@@ -416,7 +415,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     return body;
   }
 
-  #movedFieldsOf(id: string, version: SyncedRevision): MovedField[] {
+  #movedFieldsOf(id: string, version: SyncedRevision): FoundMove[] {
     const fields = definitionOf(this.#components.app, this.givenName)?.fields;
     return findMovedFields(storedDocumentOf(id, version), this.#options.upgrade as never, { fields });
   }

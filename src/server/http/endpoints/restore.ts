@@ -156,7 +156,7 @@ async function restoreAll(
     const sent = await storeIncomingAttachments(exchange, database, incoming, contents);
     const attachments = await withReferencedContents(exchange, database, sent, references[index]);
     const write = isEdit
-      ? withSides(buildDocumentEdit(exchange, incoming, incoming.parsed.revision, attachments), origins[index])
+      ? restoringEditOf(buildDocumentEdit(exchange, incoming, incoming.parsed.revision, attachments), origins[index])
       : withOrigin(buildReplicatedRevision(exchange, incoming, attachments), origins[index]);
     writes[index] = { ...write, author: undefined };
   };
@@ -256,7 +256,9 @@ function withOrigin(revision: ReplicatedRevision, value: unknown): ReplicatedRev
  * An edit with an origin sets a document back. Its key makes it one revision, also when it is repeated at a node that lacks the first
  * attempt. Two such revisions would each take the same difference off a counter.
  */
-function withSides(edit: DocumentEdit, value: unknown): DocumentEdit {
+function restoringEditOf(given: DocumentEdit, value: unknown): DocumentEdit {
+  // A backup may have both names of a moved field.
+  const edit = { ...given, isOutsideApp: false };
   if (value === undefined || value === null) return edit;
   const origin = requireJsonObject(value, 'An origin must be an object.');
   const sides = listIn(origin, 'sides').map((each) => parseRevisionParameter(String(each)));

@@ -11,6 +11,7 @@ import type { SessionPosition } from '../../../core/replication/session-position
 import type { AuditTrail } from '../../../core/runtime/audit-trail.ts';
 import { peerAuthProofHeader } from '../../../core/runtime/peer-proof-headers.ts';
 import { isTimeSliceOver, type Tenant, yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
+import { appVersionParameter } from '../../../core/sync/app-versions.ts';
 import type { LeadershipServices, NodeServices, Principal } from '../../../replication/services/node-services.ts';
 import type { Database } from '../../../storage/database/database.ts';
 import type { DocumentReader } from '../../../storage/database/reading/overlay-reads.ts';
@@ -259,6 +260,10 @@ export abstract class ClientExchange implements Caller {
     // Each document of a request asks.
     this.#upgrades ??= jsonQueryParameter(this.query, 'upgrades');
     return this.#upgrades;
+  }
+
+  get namesApp(): boolean {
+    return this.query.get(appVersionParameter) !== undefined;
   }
 
   get hasShortArguments(): boolean {

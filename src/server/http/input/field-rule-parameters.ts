@@ -3,7 +3,7 @@
 import { limits } from '../../../core/config/config.ts';
 import { parseFieldPath } from '../../../core/document/json/field-paths.ts';
 import { isJsonObject } from '../../../core/document/json/json-values.ts';
-import type { FieldRuleName, FieldRules } from '../../../core/document/merge/field-rules.ts';
+import { type FieldRuleName, type FieldRules, isMoveRule } from '../../../core/document/merge/field-rules.ts';
 import { failure, TercetError } from '../../../core/errors/errors.ts';
 import { formatUnknownNameMessage } from '../../../core/errors/nearest-name.ts';
 import type { RequestParameterReader } from './parameter-source.ts';
@@ -23,7 +23,7 @@ export function parseFieldRules({ read }: RequestParameterReader): FieldRules | 
   for (const [path, rule] of Object.entries(fields)) {
     if (path === '_deleted' && rule !== 'latest')
       throw wrongRuleError(path, 'Its only rule is latest. Without it, an edit wins against a concurrent deletion.');
-    const names = JSON.stringify(parseRulePath(path));
+    const names = isMoveRule(path) ? path : JSON.stringify(parseRulePath(path));
     if (paths.has(names)) throw wrongRuleError(path, 'Another path names the same field.');
     paths.add(names);
     if (typeof rule !== 'string')
@@ -36,7 +36,9 @@ export function parseFieldRules({ read }: RequestParameterReader): FieldRules | 
 
 /** @throws TercetError `bad_request` if a rule names a field of the shared text */
 export function rejectRulesForSharedText(fields: FieldRules): void {
-  const taken = Object.keys(fields).find((path) => ['text', 'yjs'].includes(parseFieldPath(path)[0]!));
+  const taken = Object.keys(fields).find(
+    (path) => !isMoveRule(path) && ['text', 'yjs'].includes(parseFieldPath(path)[0]!),
+  );
   if (taken !== undefined) throw wrongRuleError(taken, 'The resolver text merges this field.');
 }
 

@@ -123,6 +123,7 @@ export function* attachCrdtPreparerToEdits(
       sides,
       firstAttemptMs: edit.firstAttemptMs,
       upgrade: edit.upgrade,
+      isOutsideApp: edit.isOutsideApp,
       patch: edit.patch,
       states,
     };

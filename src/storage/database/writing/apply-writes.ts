@@ -64,6 +64,7 @@ import {
   resolveAttachmentStubs,
   wouldRecogniseRepetition,
 } from './edited-revision.ts';
+import { checkHiddenEdit } from './hidden-edits.ts';
 import { endsSideOfPurgedHistory, isCoveredByPurge } from './purge-fence.ts';
 import { fencedWriteError, hasRetryFence } from './retry-fence.ts';
 import {
@@ -119,6 +120,8 @@ export function prepareDocumentEdit(
   if (!hasSeenAllSides(head, edit)) return failed(edit.id, failure('conflict'));
   if (isFencedCreation(batch, head, edit))
     return failed(edit.id, fencedWriteError(wouldRecogniseRepetition(batch, head, edit, settings)));
+  const hidden = checkHiddenEdit(batch, edit, head);
+  if (hidden !== undefined) return failed(edit.id, hidden);
   const made = buildRevisionFromEdit(batch, head, { edit, base }, settings);
   return made.kind === 'failed' ? failed(edit.id, made.error) : { kind: 'valid', head, made };
 }

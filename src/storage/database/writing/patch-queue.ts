@@ -24,7 +24,7 @@ import type { DatabaseWriteOptions, DatabaseWritePath } from './write-path.ts';
 const roundPatchesMax = 128;
 const roundBytesMax = 250_000;
 
-export interface DocumentPatch extends PatchAttempt, Pick<DocumentEdit, 'follows' | 'id'> {
+export interface DocumentPatch extends PatchAttempt, Pick<DocumentEdit, 'follows' | 'id' | 'isOutsideApp'> {
   readonly author: WriteUserContext;
   /** Gives the canonical body after the patch. It may run several times. @throws TercetError */
   readonly change: (body: Uint8Array) => Promise<Uint8Array>;
@@ -151,7 +151,7 @@ export class PatchQueue {
   }
 
   async #editOf(patch: DocumentPatch, head: DocumentHead, before: Uint8Array): Promise<DocumentEdit> {
-    const { author, follows, id, key: idempotencyKey } = patch;
+    const { author, follows, id, isOutsideApp, key: idempotencyKey } = patch;
     const earlier = this.#database.preview((batch) => findEarlierPatchAttempt(this.#database, batch, head, patch));
     switch (earlier.kind) {
       // The write path stores nothing, but waits for the replicas that this attempt asks for.
@@ -180,8 +180,8 @@ export class PatchQueue {
         if (head.deleted) throw failure('not_found', 'deleted');
         const body = await patch.change(before);
         const attachments = head.attachments.map(({ name }) => ({ kind: 'keep', name }) as const);
-        const [base, user] = [head.winner, author.name];
-        return { id, base, deleted: false, body, attachments, user, idempotencyKey, follows, author, patch: 'new' };
+        const writer = { author, follows, idempotencyKey, isOutsideApp, user: author.name };
+        return { id, base: head.winner, deleted: false, body, attachments, ...writer, patch: 'new' };
       }
     }
   }

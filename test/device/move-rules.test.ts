@@ -1,0 +1,161 @@
+/** The rules of `fields` that name a move: which ones a push finds, and what they do. moved-fields.test.ts has their law. */
+
+import { describe, expect, it } from 'vitest';
+import { connect } from '../../src/sdk/client/client.ts';
+import { foundMoveRulesOf, requireMoveRules } from '../../src/sdk/client/documents/move-rules.ts';
+import { findMovedFields } from '../../src/sdk/client/documents/moved-fields.ts';
+import { noNetwork, RuledWorld, strategies } from './ruled-world.ts';
+import { ShoppingList } from './shopping-list.ts';
+
+// biome-ignore lint/suspicious/noExplicitAny: the documents have a different shape in each case
+type Fields = Record<string, any>;
+type Upgrade = (item: Fields) => Fields;
+
+const world = new RuledWorld();
+const rename: Upgrade = ({ name, ...item }) => ({ ...item, title: name ?? item.title });
+const rules = { '*': 'latest', count: 'counter', 'name -> title': 'conflict' } as const;
+
+describe('a push', () => {
+  it.each<[string, Upgrade, string[]]>([
+    ['a rename', rename, ['name -> title']],
+    [
+      'a second rename',
+      ({ name, title, ...item }) => ({ ...item, label: name ?? title ?? item.label }),
+      ['name -> label', 'title -> label', 'name -> title'],
+    ],
+    [
+      'a split',
+      ({ name, ...item }) => (name ? { ...item, first: name.split(' ')[0], last: name.split(' ')[1] } : item),
+      ['name -> first', 'name -> last'],
+    ],
+    [
+      'a move into an object',
+      ({ city, ...item }) => (city ? { ...item, address: { ...item.address, city } } : item),
+      ['city -> address.city'],
+    ],
+    [
+      'the join of two objects',
+      ({ old, ...item }) => (old ? { ...item, address: { ...item.address, ...old } } : item),
+      ['old -> address'],
+    ],
+    ['a union', ({ tag, ...item }) => (tag ? { ...item, tags: [...new Set([...(item.tags ?? []), tag])] } : item), []],
+    ['a random default', ({ legacy: _, ...item }) => ({ key: Math.random(), ...item }), []],
+    ['an odd name', ({ 'Name* ': name, ...item }) => ({ ...item, title: name ?? item.title }), ['Name*  -> title']],
+  ])('finds the rules of %s, and nodes take them', async (_, upgrade, expected) => {
+    const fields = foundMoveRulesOf({ upgrade });
+    expect(Object.keys(fields)).toEqual(expected);
+    await world.emptyBoard({ fields });
+    requireMoveRules(findMovedFields({ legacy: 1, name: 'a b', 'Name* ': 'a' }, upgrade), { upgrade });
+  });
+
+  it('gives an old name the rule of its new one', () => {
+    expect(foundMoveRulesOf({ fields: { title: 'latest' }, upgrade: rename })).toMatchObject({ name: 'latest' });
+  });
+
+  it('needs a rule with * where the names are data', () => {
+    const upgrade: Upgrade = (item) => ({ ...item, people: { anna: rename(item.people.anna) } });
+    const moved = findMovedFields({ people: { anna: { name: 'Anna' } } }, upgrade);
+    const requiring = (rule: string) => () => requireMoveRules(moved, { upgrade, fields: { [rule]: 'conflict' } });
+    expect(requiring('people -> people')).toThrow('"people.anna.name -> people.anna.title"');
+    expect(requiring('people.*.name -> people.*.title')).not.toThrow();
+  });
+});
+
+/** Each person has no upgrade, and makes one of these edits offline. */
+async function race(fields: Fields, first: Fields, edits: readonly Fields[], strategy?: (typeof strategies)[number]) {
+  const list = await ShoppingList.create(world, fields, first, strategy);
+  const people = await Promise.all(edits.map(() => list.person(false)));
+  for (const [at, person] of people.entries()) {
+    world.letTimePass();
+    await person.tab(noNetwork, (items) => items.update('a', (item) => ({ ...item, ...edits[at] })));
+  }
+  const sidesNow = async () =>
+    (await list.sidesAfter(...people)).sort((a, b) => Number('name' in a) - Number('name' in b));
+  return { list, people, sidesNow };
+}
+
+describe('a merge', () => {
+  it.each<[string, Fields, Fields, Fields]>([
+    ['nobody writes either name', { title: 'milk' }, { done: true }, { note: 'cold' }],
+    ['the old app has seen the title', { title: 'milk' }, { done: true }, { name: 'oat' }],
+    ['the document uses both names', { name: 'a', title: 'milk' }, { title: 'soy' }, { name: 'oat' }],
+    ['another part of the object changes', { address: { zip: 1 } }, { address: { zip: 2 } }, { city: 'Oslo' }],
+  ])('leaves no conflict if %s', async (_, first, ...edits) => {
+    const { sidesNow } = await race({ ...rules, 'city -> address.city': 'conflict' }, first, edits);
+    expect(await sidesNow()).toEqual([Object.assign({}, first, ...edits)]);
+  });
+
+  it.each(strategies)('of a %s database contests only the moved value', async (strategy) => {
+    const edits = [
+      { title: 'soy', count: 1 },
+      { name: 'oat', count: 10 },
+      { note: 'cold', count: 100 },
+    ];
+    const { sidesNow } = await race(rules, { title: 'milk', count: 0 }, edits, strategy);
+    const merged = { count: 111, note: 'cold', title: 'soy' };
+    expect(await sidesNow()).toEqual([merged, { ...merged, name: 'oat' }]);
+  });
+
+  it('lets no script that rewrites the old shape win against an offline edit', async () => {
+    const { sidesNow } = await race(rules, { name: 'milk' }, [{ name: 'oat' }, { name: undefined, title: 'milk' }]);
+    expect((await sidesNow()).map((side) => rename(side).title)).toEqual(['milk', 'oat']);
+  });
+
+  it('reads * as any name', async () => {
+    const [first, ...edits] = [{}, { title: 'soy' }, { name: 'oat' }].map((anna) => ({ people: { anna } }));
+    const { sidesNow } = await race({ 'people.*.name -> people.*.title': 'conflict' }, first!, edits);
+    expect(await sidesNow()).toHaveLength(2);
+  });
+
+  it('does not bring back an old value whose side was deleted', async () => {
+    const { list, people, sidesNow } = await race(rules, { title: 'milk' }, [{ title: 'soy' }, { name: 'oat' }]);
+    await sidesNow();
+    const items = world.client.database<Fields>(list.name);
+    const { _conflicts = [], _rev } = (await items.get('a', { conflicts: true }))!;
+    const sides = await Promise.all([_rev, ..._conflicts].map((rev) => items.get('a', { rev })));
+    const rejected = sides.find((side) => side?.name)!;
+    await people[1]!.tab(noNetwork, (own) => own.put({ ...rejected, note: 'cold' }));
+    await items.bulk([{ _id: 'a', _rev: rejected._rev, _deleted: true }]);
+    expect(await sidesNow()).toEqual([{ note: 'cold', title: 'soy' }]);
+  });
+});
+
+it.each([
+  [{ title: 'soy' }, { name: 'oat' }],
+  [{ name: 'oat' }, { title: 'soy' }],
+])('a save of %j hides nothing after an unseen %j', async (saved, unseen) => {
+  const { people, sidesNow } = await race(rules, { title: 'milk' }, [{}, unseen]);
+  const seen = await people[0]!.tab(noNetwork, (items) => items.get('a'));
+  await sidesNow();
+  await people[0]!.tab(noNetwork, (items) => items.save(seen!, saved));
+  expect((await sidesNow()).map((side) => rename(side).title)).toEqual(['soy', 'oat']);
+});
+
+describe.each(strategies)('in a %s database, a script', (strategy) => {
+  async function itemsWith(first: Fields, options = {}) {
+    const { name } = await ShoppingList.create(world, rules, first, strategy);
+    return connect(world.node, options).database<Fields>(name);
+  }
+
+  it('cannot write a title that the old name would hide', async () => {
+    const items = await itemsWith({ name: 'milk' });
+    const [stored, reason] = [(await items.get('a'))!, expect.stringContaining('Remove "name" in the same write')];
+    await expect(items.put({ ...stored, title: 'soy' })).rejects.toMatchObject({ status: 400, reason });
+    await expect(items.patch('a', { set: { title: 'soy' } })).rejects.toMatchObject({ status: 400, reason });
+    expect(await items.bulk([{ ...stored, title: 'soy' }])).toMatchObject([{ reason }]);
+    expect(await items.get('a')).toEqual(stored);
+  });
+
+  it.each<[string, Fields, Fields, object?]>([
+    ['removes the old name', { name: 'milk' }, { title: 'soy' }],
+    ['writes both names', { name: 'milk' }, { name: 'soy', title: 'Soy' }],
+    ['copies the value', { name: 'milk' }, { name: 'milk', title: 'milk' }],
+    ['changes another field', { name: 'oat', title: 'milk' }, { name: 'oat', title: 'milk', done: true }],
+    ['keeps an empty old value', { name: null }, { name: null, title: 'soy' }],
+    ['names its app', { name: 'milk' }, { name: 'milk', title: 'soy' }, { app: { name: 'shop', version: 1 } }],
+  ])('passes if it %s', async (_, first, next, options) => {
+    const items = await itemsWith(first, options);
+    await items.update('a', () => next);
+    expect(await items.get('a')).toMatchObject(next);
+  });
+});
