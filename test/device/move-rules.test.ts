@@ -1,9 +1,11 @@
-/** The rules of `fields` that name a move: which ones a push finds, and what they do. moved-fields.test.ts has their law. */
+/** The rules of `fields` that name a move: which ones a push finds, and what they do. moved-fields.test.ts tries them on each kind of move. */
 
+import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../src/sdk/client/client.ts';
 import { foundMoveRulesOf, requireMoveRules } from '../../src/sdk/client/documents/move-rules.ts';
 import { findMovedFields } from '../../src/sdk/client/documents/moved-fields.ts';
+import { sizeOfRun } from '../runner/cases.ts';
 import { noNetwork, RuledWorld, strategies } from './ruled-world.ts';
 import { ShoppingList } from './shopping-list.ts';
 
@@ -159,3 +161,49 @@ describe.each(strategies)('in a %s database, a script', (strategy) => {
     expect(await items.get('a')).toMatchObject(next);
   });
 });
+
+const writers = ['old app', 'old app', 'plain', 'plain', 'version 2'] as const;
+const stories = fc.record({
+  strategy: fc.constantFrom(...strategies),
+  isValidated: fc.boolean(),
+  first: fc.constantFrom({ name: 'milk' }, { title: 'milk' }),
+  steps: fc.array(fc.tuple(fc.nat(writers.length - 1), fc.constantFrom('write', 'count', 'sync')), {
+    minLength: 4,
+    maxLength: 14,
+  }),
+});
+
+it(
+  'each value shows until its author, or somebody who has seen it, replaces it, and each count counts',
+  { timeout: sizeOfRun(120_000, 1_200_000) },
+  () =>
+    fc.assert(
+      fc.asyncProperty(stories, async ({ first, isValidated, steps, strategy }) => {
+        const list = await ShoppingList.create(world, { ...rules, '*': 'conflict' }, { ...first, count: 0 }, strategy);
+        list.upgrade = rename as never;
+        if (isValidated) await world.validateBy('', list.name);
+        const people = await Promise.all(writers.map((writer) => list.person(writer === 'version 2')));
+        const current = new Set(['milk']);
+        const lastTexts: string[] = [];
+        let count = 0;
+        for (const [at, [who, action]] of steps.entries()) {
+          const write = (item: Fields) => {
+            current.delete(rename(item).title);
+            current.add(`text ${at}`);
+            return writers[who] === 'old app'
+              ? { ...item, name: `text ${at}` }
+              : { ...rename(item), title: `text ${at}` };
+          };
+          const change = action === 'write' ? write : (item: Fields) => ({ ...item, count: item.count + 1 });
+          if (action === 'sync') expect(await people[who]!.sync()).toEqual([]);
+          else await people[who]!.tab(noNetwork, (items) => items.update('a', change as never));
+          count += Number(action === 'count');
+        }
+        for (const person of people) await person.sync();
+        const sides = (await list.sidesAfter(...people.slice(0, -1))).map(rename);
+        expect(sides.map(({ title }) => title)).toEqual(expect.arrayContaining([...current]));
+        expect(new Set(sides.map((side) => side.count))).toEqual(new Set([count]));
+      }),
+      { numRuns: sizeOfRun(30, 1_000) },
+    ),
+);

@@ -46,15 +46,11 @@ function pathsMatching([first, ...below]: Path, fields: readonly VersionedField[
 }
 
 function withRemovalsAt(from: Path, targets: readonly Path[], sides: readonly VersionedField[]): VersionedField[] {
-  const holders = sides.filter((side) => fieldAt(side, from).value !== undefined);
   return sides.map((side) => {
     const own = fieldAt(side, from);
     // A side that has both names hides the new one itself, or uses both.
     if ((own.value ?? null) !== null) return side;
-    const rivals = holders.filter((other) => {
-      const old = fieldAt(other, from);
-      return old.value !== own.value && findUnseenFieldWrites([own], old);
-    });
+    const rivals = sides.filter((other) => isRival(fieldAt(other, from), own));
     if (rivals.length === 0) return side;
     const recorded = listVersionVectorWriteIds(own.vector).filter(isMovedWrite);
     const removal = targets
@@ -66,6 +62,15 @@ function withRemovalsAt(from: Path, targets: readonly Path[], sides: readonly Ve
     const { vector } = fieldAt(side, path);
     return withVectorAt(side, path, { ...vector, heads: [...new Set([...vector.heads, removal])] });
   });
+}
+
+/** Against an upgrade's move, a plain removal would count as the old app's, and stop the merge (upgrade-writes.ts). */
+function isRival(other: VersionedField, own: VersionedField): boolean {
+  const clashes =
+    other.value === undefined
+      ? other.vector.heads.some(isMovedWrite) && findUnseenFieldWrites([other], own) !== undefined
+      : other.value !== own.value;
+  return clashes && findUnseenFieldWrites([own], other) !== undefined;
 }
 
 /** The writes of people that some rival has not seen, and that no side has replaced. */

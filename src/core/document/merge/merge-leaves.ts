@@ -128,8 +128,8 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   const whole = sides.map((side, at) =>
     text && 'text' in chosenBodies[at]! ? { ...side, value: { ...side.value, text: '' } } : side,
   );
-  if (hasEditAgainstUpgrade(whole)) return () => ({ kind: 'kept' });
   const withRemovals = withMissingRemovals(whole, history.rules);
+  if (hasEditAgainstUpgrade(withRemovals)) return () => ({ kind: 'kept' });
   const addsRemovals = withRemovals !== whole;
   // A text is merged apart from the fields, so no removal could contest it.
   if (addsRemovals && (input.isOfDevice || whole.some((side, at) => side !== sides[at])))
