@@ -40,6 +40,11 @@ describe('a push', () => {
       ({ old, ...item }) => (old ? { ...item, address: { ...item.address, ...old } } : item),
       ['old -> address'],
     ],
+    [
+      'a move out of an object',
+      ({ label, ...item }) => ({ ...item, title: label?.name ?? item.title }),
+      ['label.name -> title'],
+    ],
     ['a union', ({ tag, ...item }) => (tag ? { ...item, tags: [...new Set([...(item.tags ?? []), tag])] } : item), []],
     ['a random default', ({ legacy: _, ...item }) => ({ key: Math.random(), ...item }), []],
     ['an odd name', ({ 'Name* ': name, ...item }) => ({ ...item, title: name ?? item.title }), ['Name*  -> title']],
@@ -47,7 +52,9 @@ describe('a push', () => {
     const fields = foundMoveRulesOf({ upgrade });
     expect(Object.keys(fields)).toEqual(expected);
     await world.emptyBoard({ fields });
-    requireMoveRules(findMovedFields({ legacy: 1, name: 'a b', 'Name* ': 'a' }, upgrade), { upgrade });
+    requireMoveRules(findMovedFields({ label: { name: 'a' }, legacy: 1, name: 'a b', 'Name* ': 'a' }, upgrade), {
+      upgrade,
+    });
   });
 
   it('gives an old name the rule of its new one', () => {
@@ -188,11 +195,11 @@ it(
         let count = 0;
         for (const [at, [who, action]] of steps.entries()) {
           const write = (item: Fields) => {
-            current.delete(rename(item).title);
-            current.add(`text ${at}`);
-            return writers[who] === 'old app'
-              ? { ...item, name: `text ${at}` }
-              : { ...rename(item), title: `text ${at}` };
+            const text = `text ${at}`;
+            for (const replaced of [rename(item).title, lastTexts[who]]) current.delete(replaced);
+            current.add(text);
+            lastTexts[who] = text;
+            return writers[who] === 'old app' ? { ...item, name: text } : { ...rename(item), title: text };
           };
           const change = action === 'write' ? write : (item: Fields) => ({ ...item, count: item.count + 1 });
           if (action === 'sync') expect(await people[who]!.sync()).toEqual([]);

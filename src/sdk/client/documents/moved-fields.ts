@@ -76,12 +76,13 @@ export function findMovedFields(
   return moved;
 }
 
+/** The rule for a field inside an old object counts for the object, which a document may have as a whole. */
 export function movesWithoutRule(moved: readonly FoundMove[], fields: object | undefined): FoundMove[] {
   const declared = listDeclaredMoves(fields);
   const begins = (path: Path, pattern: Path) =>
     pattern.length <= path.length && pattern.every((name, at) => name === '*' || name === path[at]);
   const names = (move: FoundMove, { from, to }: DeclaredMove) =>
-    from.length === move.from.length && begins(move.from, from) && begins(move.target, to);
+    from.length >= move.from.length && begins(move.from, from.slice(0, move.from.length)) && begins(move.target, to);
   return moved.filter((move) => !declared.some((rule) => names(move, rule)));
 }
 
