@@ -7,7 +7,7 @@ import { foundMoveRulesOf, requireMoveRules } from '../../src/sdk/client/documen
 import { findMovedFields } from '../../src/sdk/client/documents/moved-fields.ts';
 import { sizeOfRun } from '../runner/cases.ts';
 import { noNetwork, RuledWorld, strategies } from './ruled-world.ts';
-import { ShoppingList } from './shopping-list.ts';
+import { ShoppingList, sidesIn } from './shopping-list.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: the documents have a different shape in each case
 type Fields = Record<string, any>;
@@ -83,6 +83,14 @@ async function race(fields: Fields, first: Fields, edits: readonly Fields[], str
   return { list, people, sidesNow };
 }
 
+/** Version 2 changes another field on each side of the conflict, and so stores its upgrade. */
+async function saveEachSide(list: ShoppingList): Promise<void> {
+  const person = await list.person(true);
+  for (const at of [0, 1])
+    await person.tab(noNetwork, async (items) => items.put({ ...(await sidesIn(items))[at]!, note: `side ${at}` }));
+  await person.sync();
+}
+
 describe('a merge', () => {
   it.each<[string, Fields, Fields, Fields]>([
     ['nobody writes either name', { title: 'milk' }, { done: true }, { note: 'cold' }],
@@ -106,14 +114,43 @@ describe('a merge', () => {
   });
 
   it('lets no script that rewrites the old shape win against an offline edit', async () => {
-    const { sidesNow } = await race(rules, { name: 'milk' }, [{ name: 'oat' }, { name: undefined, title: 'milk' }]);
-    expect((await sidesNow()).map((side) => rename(side).title)).toEqual(['milk', 'oat']);
+    const edits = [{ name: 'oat' }, { name: undefined, title: 'milk' }];
+    const { list, sidesNow } = await race(rules, { name: 'milk' }, edits);
+    const titles = async () => (await sidesNow()).map((side) => rename(side).title).sort();
+    expect(await titles()).toEqual(['milk', 'oat']);
+    await saveEachSide(list);
+    expect(await titles()).toEqual(['milk', 'oat']);
   });
+
+  it.each([true, false])(
+    'lets an old app replace only the title of its side (writers know the move: %s)',
+    async (knows) => {
+      const fields = { '*': 'conflict', ...(!knows && { 'name -> title': 'conflict' }) } as const;
+      const list = await ShoppingList.create(world, fields, { name: 'milk' });
+      const [anna, cleo, ben] = [await list.person(knows), await list.person(knows), await list.person(false)];
+      await anna.patch({ set: { title: 'soy' }, unset: ['name'] });
+      await cleo.patch({ set: { title: 'rice' }, unset: ['name'] });
+      for (const person of [anna, cleo]) await person.sync();
+      const [, loser] = await list.sidesAfter(ben);
+      await ben.patch({ set: { name: 'oat' } });
+      const titles = async () => (await list.sidesAfter(ben)).map((side) => rename(side).title).sort();
+      expect(await titles()).toEqual(['oat', loser!.title]);
+      await saveEachSide(list);
+      expect(await titles()).toEqual(['oat', loser!.title]);
+    },
+  );
 
   it('reads * as any name', async () => {
     const [first, ...edits] = [{}, { title: 'soy' }, { name: 'oat' }].map((anna) => ({ people: { anna } }));
     const { sidesNow } = await race({ 'people.*.name -> people.*.title': 'conflict' }, first!, edits);
     expect(await sidesNow()).toHaveLength(2);
+  });
+
+  it('pairs the names that * stands for', async () => {
+    const shapes = [{}, { anna: { title: 'soy' } }, { ben: { name: 'oat' } }];
+    const [first, ...edits] = shapes.map((shape) => ({ people: { anna: {}, ben: {}, ...shape } }));
+    const { sidesNow } = await race({ 'people.*.name -> people.*.title': 'conflict' }, first!, edits);
+    expect(await sidesNow()).toEqual([{ people: Object.assign({}, ...shapes) }]);
   });
 
   it('does not bring back an old value whose side was deleted', async () => {
@@ -153,6 +190,8 @@ describe.each(strategies)('in a %s database, a script', (strategy) => {
     await expect(items.patch('a', { set: { title: 'soy' } })).rejects.toMatchObject({ status: 400, reason });
     expect(await items.bulk([{ ...stored, title: 'soy' }])).toMatchObject([{ reason }]);
     expect(await items.get('a')).toEqual(stored);
+    const ofEmpty = await itemsWith({ name: '' });
+    await expect(ofEmpty.patch('a', { set: { title: 'soy' } })).rejects.toMatchObject({ status: 400, reason });
   });
 
   it.each<[string, Fields, Fields, object?]>([
@@ -161,6 +200,7 @@ describe.each(strategies)('in a %s database, a script', (strategy) => {
     ['copies the value', { name: 'milk' }, { name: 'milk', title: 'milk' }],
     ['changes another field', { name: 'oat', title: 'milk' }, { name: 'oat', title: 'milk', done: true }],
     ['keeps an empty old value', { name: null }, { name: null, title: 'soy' }],
+    ['keeps a flag that is off', { name: false }, { name: false, title: 'soy' }],
     ['names its app', { name: 'milk' }, { name: 'milk', title: 'soy' }, { app: { name: 'shop', version: 1 } }],
   ])('passes if it %s', async (_, first, next, options) => {
     const items = await itemsWith(first, options);
@@ -174,10 +214,14 @@ const stories = fc.record({
   strategy: fc.constantFrom(...strategies),
   isValidated: fc.boolean(),
   first: fc.constantFrom({ name: 'milk' }, { title: 'milk' }),
-  steps: fc.array(fc.tuple(fc.nat(writers.length - 1), fc.constantFrom('write', 'count', 'sync')), {
-    minLength: 4,
-    maxLength: 14,
-  }),
+  /** Who acts, how, and whether that person syncs before and afterwards. */
+  steps: fc.array(
+    fc.tuple(fc.nat(writers.length - 1), fc.constantFrom('write', 'write', 'count'), fc.boolean(), fc.boolean()),
+    {
+      minLength: 3,
+      maxLength: 8,
+    },
+  ),
 });
 
 it(
@@ -193,7 +237,7 @@ it(
         const current = new Set(['milk']);
         const lastTexts: string[] = [];
         let count = 0;
-        for (const [at, [who, action]] of steps.entries()) {
+        for (const [at, [who, action, syncsBefore, syncsAfter]] of steps.entries()) {
           const write = (item: Fields) => {
             const text = `text ${at}`;
             for (const replaced of [rename(item).title, lastTexts[who]]) current.delete(replaced);
@@ -202,8 +246,9 @@ it(
             return writers[who] === 'old app' ? { ...item, name: text } : { ...rename(item), title: text };
           };
           const change = action === 'write' ? write : (item: Fields) => ({ ...item, count: item.count + 1 });
-          if (action === 'sync') expect(await people[who]!.sync()).toEqual([]);
-          else await people[who]!.tab(noNetwork, (items) => items.update('a', change as never));
+          if (syncsBefore) await people[who]!.sync();
+          await people[who]!.tab(noNetwork, (items) => items.update('a', change as never));
+          if (syncsAfter) expect(await people[who]!.sync()).toEqual([]);
           count += Number(action === 'count');
         }
         for (const person of people) await person.sync();

@@ -264,6 +264,25 @@ describe('the upgraded shape is that of', () => {
     expect(await list.sidesAfter(ben, anna)).toEqual([{ aisle: 'dairy', title: 'oat milk' }]);
   });
 
+  it('a save in the journal, behind one that cannot be upgraded', async () => {
+    const { ben, list } = await household({ '*': 'latest' }, { note: 'no name' });
+    const { _rev: rev } = (await ben.tab(noNetwork, (items) => items.get('a')))!;
+    const keyOf = (draft: string) => `saves ${JSON.stringify([undefined, list.name])}${draft}`;
+    for (const save of [
+      { id: 'a', rev, seen: '{"note":"no name"}', wanted: '{"note":"cold"}', step: ['a', 1] },
+      { id: 'b', seen: '{}', wanted: '{"name":"tea"}', step: ['b', 1] },
+    ])
+      ben.storage.notes.set(keyOf(save.id), JSON.stringify([save]));
+    const faults: unknown[] = [];
+    const { device } = world.phone(list.name, { storage: ben.storage, onFault: (error) => faults.push(error) });
+    const items = device.database<Item>(list.name, { upgrade: (item) => ({ ...item, title: item.name!.trim() }) });
+    await expect.poll(() => items.get('b'), soon).toMatchObject({ title: 'tea' });
+    expect([String(faults[0]), ben.storage.notes.get(keyOf('a'))]).toEqual([
+      expect.stringContaining('"a" failed'),
+      expect.stringContaining('cold'),
+    ]);
+  });
+
   it('no deletion, and `onFault` hears of a refused edit that cannot be upgraded', async () => {
     const { ben, list } = await household({ '*': 'latest' });
     await world.validateBy(needsTitle, list.name);

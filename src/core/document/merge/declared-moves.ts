@@ -12,6 +12,8 @@ import { fieldValueComparisonKey, findUnseenFieldWrites } from './field-merge.ts
 import { type DeclaredMove, type FieldRules, listDeclaredMoves } from './field-rules.ts';
 import {
   createSeenWritePredicate,
+  emptyVersionVector,
+  type FieldVersionVector,
   type FieldWriteId,
   isMovedWrite,
   isUpgradeWrite,
@@ -20,21 +22,30 @@ import {
   versionedFieldNamesOf,
   versionedSubfieldOf,
 } from './field-versions.ts';
-import { asMovedWrite, fieldAt, reachablePathOf, withVectorAt } from './renamed-fields.ts';
+import { asMovedWrite, fieldAt, reachablePathOf, type VectorChange, withChangedVectors } from './renamed-fields.ts';
 
 type Path = readonly string[];
 
-/** Gives the same list if no side's old field would hide a value of another side. */
-export function withMissingRemovals(
-  sides: readonly VersionedField[],
-  rules: FieldRules | undefined,
-): readonly VersionedField[] {
-  let result = sides;
-  for (const { from, to } of listDeclaredMoves(rules)) {
-    const targets = pathsMatching(to, sides);
-    for (const path of pathsMatching(from, sides)) result = withRemovalsAt(path, targets, result);
-  }
-  return result.some((side, at) => side !== sides[at]) ? result : sides;
+/** Any of the old fields may fill any of the new ones. */
+export interface MovedPaths {
+  readonly from: readonly Path[];
+  readonly to: readonly Path[];
+}
+
+interface HiddenWrite {
+  readonly to: Path;
+  readonly write: FieldWriteId;
+}
+
+/** A `*` in the new path stands for the same name as in the old one, if both have equally many and differ. */
+export function listMovedPaths(moves: readonly DeclaredMove[], sides: readonly VersionedField[]): MovedPaths[] {
+  const starsOf = (path: Path) => path.flatMap((name, at) => (name === '*' ? at : []));
+  return moves.flatMap(({ from, to }) => {
+    const [own, others, paths] = [starsOf(from), starsOf(to), pathsMatching(from, sides)];
+    if (own.length !== others.length || `${from}` === `${to}`) return { from: paths, to: pathsMatching(to, sides) };
+    const targetOf = (path: Path) => to.map((name, at) => (name === '*' ? path[own[others.indexOf(at)]!]! : name));
+    return paths.map((path) => ({ from: [path], to: [targetOf(path)] }));
+  });
 }
 
 function pathsMatching([first, ...below]: Path, fields: readonly VersionedField[]): Path[] {
@@ -45,24 +56,40 @@ function pathsMatching([first, ...below]: Path, fields: readonly VersionedField[
   });
 }
 
-function withRemovalsAt(from: Path, targets: readonly Path[], sides: readonly VersionedField[]): VersionedField[] {
-  return sides.map((side) => {
+/** Gives the same list if no side's old field would hide a value of another side. */
+export function withMissingRemovals(
+  sides: readonly VersionedField[],
+  rules: FieldRules | undefined,
+): readonly VersionedField[] {
+  const moves = listMovedPaths(listDeclaredMoves(rules), sides);
+  const changes = sides.map((side) => moves.flatMap((move) => missingRemovalsOf(side, move, sides)));
+  if (changes.every(({ length }) => length === 0)) return sides;
+  return sides.map((side, at) => withChangedVectors(side, changes[at]!));
+}
+
+function missingRemovalsOf(side: VersionedField, move: MovedPaths, sides: readonly VersionedField[]): VectorChange[] {
+  const unseenBy = new Map<VersionedField, readonly HiddenWrite[]>();
+  const hiddenBy = (rival: VersionedField) =>
+    unseenBy.get(rival) ?? unseenBy.set(rival, unseenWritesAt(move.to, [side, rival], sides)).get(rival)!;
+  return move.from.flatMap((from) => {
     const own = fieldAt(side, from);
     // A side that has both names hides the new one itself, or uses both.
-    if ((own.value ?? null) !== null) return side;
-    const rivals = sides.filter((other) => isRival(fieldAt(other, from), own));
-    if (rivals.length === 0) return side;
-    const recorded = listVersionVectorWriteIds(own.vector).filter(isMovedWrite);
-    const removal = targets
-      .flatMap((to) => hiddenWritesAt(to, side, { rivals, sides }))
-      .map((write) => asMovedWrite(write, false))
-      .find((moved) => !recorded.some((each) => asMovedWrite(each, false) === moved));
-    if (removal === undefined) return side;
-    const path = reachablePathOf(side, from);
-    const { vector } = fieldAt(side, path);
-    return withVectorAt(side, path, { ...vector, heads: [...new Set([...vector.heads, removal])] });
+    if ((own.value ?? null) !== null) return [];
+    const recorded = new Set(listVersionVectorWriteIds(own.vector).filter(isMovedWrite).map(asUntimed));
+    const isMissing = ({ write }: HiddenWrite) => !recorded.has(asUntimed(write));
+    const rival = sides.find((other) => isRival(fieldAt(other, from), own) && hiddenBy(other).some(isMissing));
+    if (rival === undefined) return [];
+    const { to, write } = hiddenBy(rival).find(isMissing)!;
+    const add = (vector: FieldVersionVector) => ({
+      ...vector,
+      heads: [...new Set([...vector.heads, asUntimed(write)])],
+    });
+    // The new name loses its time too. The write may only have rewritten the shape, and an upgrade moves the old value there.
+    return [reachablePathOf(side, from), to].map((path) => [path, add] as const);
   });
 }
+
+const asUntimed = (write: FieldWriteId) => asMovedWrite(write, false);
 
 /** Against an upgrade's move, a plain removal would count as the old app's, and stop the merge (upgrade-writes.ts). */
 function isRival(other: VersionedField, own: VersionedField): boolean {
@@ -73,34 +100,46 @@ function isRival(other: VersionedField, own: VersionedField): boolean {
   return clashes && findUnseenFieldWrites([own], other) !== undefined;
 }
 
-/** The writes of people that some rival has not seen, and that no side has replaced. */
-function hiddenWritesAt(
-  to: Path,
-  side: VersionedField,
-  { rivals, sides }: Readonly<Record<'rivals' | 'sides', readonly VersionedField[]>>,
-): FieldWriteId[] {
-  const isUnseenBy = (rival: VersionedField, write: FieldWriteId) =>
-    findUnseenFieldWrites([fieldAt(rival, to)], { value: undefined, vector: { heads: [write], past: [] } });
-  const isReplaced = createSeenWritePredicate(sides.flatMap((each) => fieldAt(each, to).vector.past));
-  return fieldAt(side, to).vector.heads.filter(
-    (write) => !isUpgradeWrite(write) && !isReplaced(write) && rivals.some((rival) => isUnseenBy(rival, write)),
-  );
+/** The writes of people that the rival has not seen, and that no side has replaced. Each comes once. */
+function unseenWritesAt(
+  targets: readonly Path[],
+  [side, rival]: readonly [VersionedField, VersionedField],
+  sides: readonly VersionedField[],
+): HiddenWrite[] {
+  const all = targets.flatMap((to) => {
+    const written = { value: undefined, vector: { heads: fieldAt(side, to).vector.heads, past: [] } };
+    const unseen = findUnseenFieldWrites([fieldAt(rival, to)], written)?.heads;
+    if (unseen === undefined) return [];
+    const isReplaced = createSeenWritePredicate(sides.flatMap((each) => fieldAt(each, to).vector.past));
+    const isUnseen = createSeenWritePredicate(unseen);
+    const heads = written.vector.heads.filter((head) => isUnseen(head) && !isUpgradeWrite(head) && !isReplaced(head));
+    return heads.map((write) => [asUntimed(write), { to, write }] as const);
+  });
+  return [...new Map(all).values()];
 }
 
 /**
- * The move whose old field an edit keeps, although it gives the new one another value. An old value such as `false` or `null`
- * usually hides nothing, and a path with `*` or an object does not tell which values belong together.
+ * The move whose old field an edit keeps, although it gives the new one another value. A flag such as `archived: false` beside a
+ * value of another type usually hides nothing. An object, or a rule for any old name, does not tell which values belong together.
  */
 export function findMoveThatHidesEdit(
   [before, after]: readonly [JsonObject, JsonObject],
   moves: readonly DeclaredMove[],
 ): DeclaredMove | undefined {
-  return moves.find(({ from, to }) => {
+  const isSame = (one: unknown, other: unknown) => fieldValueComparisonKey(one) === fieldValueComparisonKey(other);
+  const hides = ({ from, to }: DeclaredMove) => {
     const [old, value] = [valueAtFieldPath(after, from), valueAtFieldPath(after, to)];
-    if (!old || value === undefined || isJsonObject(value)) return false;
-    const isSame = (one: unknown, other: unknown) => fieldValueComparisonKey(one) === fieldValueComparisonKey(other);
+    if (!(old || (old !== null && typeof old === typeof value)) || value === undefined || isJsonObject(value))
+      return false;
     return (
       isSame(old, valueAtFieldPath(before, from)) && !isSame(value, old) && !isSame(value, valueAtFieldPath(before, to))
     );
-  });
+  };
+  const document = { value: after, vector: emptyVersionVector, descendsFrom: () => false };
+  return listMovedPaths(
+    moves.filter(({ from }) => from.at(-1) !== '*'),
+    [document],
+  )
+    .flatMap(({ from, to }) => (from.length === 1 && to.length === 1 ? { from: from[0]!, to: to[0]! } : []))
+    .find(hides);
 }

@@ -34,6 +34,7 @@ import {
   type MultiParentRevision,
   type ResolvableLeaf,
 } from './conflict-resolution.ts';
+import { withoutRemovalsOfRivals } from './contested-moves.ts';
 import { withFewHeads } from './crowded-heads.ts';
 import { withMissingRemovals } from './declared-moves.ts';
 import { encodeTombstoneVersions, wasWrittenAnew, withCounts } from './deleted-counts.ts';
@@ -285,7 +286,7 @@ function goalsOf(
   const ownTexts = sides.map((_, at) => canonicalStoredJson(texts[at] ?? {}));
   const [scope, times] = [documentRuleScope(rules), joinWriteTimes(sides.map(({ vector }) => vector))];
   const options = { dropped, scope, times, sidesMax: updatedSidesMax };
-  const joined = mergeDocumentsByField(compared, ownTexts, options);
+  const joined = withoutRemovalsOfRivals(mergeDocumentsByField(compared, ownTexts, options), { digest, rules });
   const talliesOf = (field: Pick<Side, 'vector'>) => (scope.hasTallies ? formatTallies(field.vector) : '');
   const stubs = latestStubsOf(sides);
   // Borrowed field versions do not tell of their side's text.

@@ -103,15 +103,24 @@ export function reachablePathOf(revision: VersionedField, path: Path): Path {
   return end < 0 ? path : path.slice(0, end + 1);
 }
 
-export function withVectorAt(
-  field: VersionedField,
-  [name, ...below]: Path,
-  vector: FieldVersionVector,
-): VersionedField {
-  if (name === undefined) return { ...field, vector };
-  const inner = withVectorAt(versionedSubfieldOf(field, name), below, vector);
-  return { ...field, vector: withMemberVectors(field.vector, [[name, inner.vector]]) };
+export type VectorChange = readonly [path: Path, change: (vector: FieldVersionVector) => FieldVersionVector];
+
+/** Copies the vectors of each object once, however many of its fields change. */
+export function withChangedVectors(field: VersionedField, changes: readonly VectorChange[]): VersionedField {
+  const byName = new Map<string, VectorChange[]>();
+  let { vector } = field;
+  for (const [[name, ...below], change] of changes)
+    if (name === undefined) vector = change(vector);
+    else (byName.get(name) ?? byName.set(name, []).get(name)!).push([below, change]);
+  const members = Array.from(
+    byName,
+    ([name, inner]) => [name, withChangedVectors(versionedSubfieldOf(field, name), inner).vector] as const,
+  );
+  return { ...field, vector: withMemberVectors(vector, members) };
 }
+
+const withVectorAt = (field: VersionedField, path: Path, vector: FieldVersionVector) =>
+  withChangedVectors(field, [[path, () => vector]]);
 
 /** A counter or a set is not one value, so it is never renamed. */
 export function linksOfAuthor(

@@ -28,6 +28,6 @@ export function checkHiddenEdit(
   const [from, to] = [move.from, move.to].map((path) => JSON.stringify(formatFieldPath(path)));
   return failure(
     'bad_request',
-    `The app makes ${to} from the old field ${from}, so it would not show this value. Remove ${from} in the same write.`,
+    `The app makes ${to} from the old field ${from}, so it would not show this value. Remove ${from} in the same write. If this document uses both names, send the name of your app, by the option \`app\` or the parameter \`tercet_app\`.`,
   );
 }
