@@ -240,7 +240,9 @@ it(
         for (const [at, [who, action, syncsBefore, syncsAfter]] of steps.entries()) {
           const write = (item: Fields) => {
             const text = `text ${at}`;
-            for (const replaced of [rename(item).title, lastTexts[who]]) current.delete(replaced);
+            // A plain writer sees the stored fields, and writes over both.
+            const overwritten = writers[who] === 'plain' && item.title;
+            for (const replaced of [rename(item).title, overwritten, lastTexts[who]]) current.delete(replaced);
             current.add(text);
             lastTexts[who] = text;
             return writers[who] === 'old app' ? { ...item, name: text } : { ...rename(item), title: text };
