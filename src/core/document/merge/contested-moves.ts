@@ -9,10 +9,10 @@
  */
 
 import type { DigestFunction } from '../graph/revision.ts';
-import { listMovedPaths } from './declared-moves.ts';
+import { asUntimed, listMovedPaths, revisionsThatWrote } from './declared-moves.ts';
 import { type FieldRules, listDeclaredMoves } from './field-rules.ts';
-import { type FieldVersionVector, listVersionVectorWriteIds, type VersionedField } from './field-versions.ts';
-import { asMovedWrite, fieldAt, findLinkedFields, reachablePathOf, withChangedVectors } from './renamed-fields.ts';
+import type { FieldVersionVector, FieldWriteId, VersionedField } from './field-versions.ts';
+import { fieldAt, findLinkedFields, reachablePathOf, type VectorChange, withChangedVectors } from './renamed-fields.ts';
 
 type MergedSide = Pick<VersionedField, 'value' | 'vector'>;
 
@@ -27,26 +27,21 @@ export function withoutRemovalsOfRivals<Side extends MergedSide>(
     ...new Map(links.map(({ from, to }) => [JSON.stringify([from, to]), { from: [from], to: [[to]] }])).values(),
     ...listMovedPaths(listDeclaredMoves(rules), sides),
   ];
-  // One revision has written both names, and its moved write stands for it.
-  const revisionOf = (write: string) => asMovedWrite(write, false);
-  const shown = moves.map(({ to }) => to.map((path) => sides.flatMap((side) => fieldAt(side, path).vector.heads)));
-  return sides.map((side, at) => {
-    const changes = moves.flatMap(({ from, to }, index) => {
-      const ofRivals = new Set(
-        to.flatMap((path, place) => {
-          const seen = new Set(listVersionVectorWriteIds(fieldAt(side, path).vector).map(revisionOf));
-          return shown[index]![place]!.map(revisionOf).filter((write) => !seen.has(write));
-        }),
-      );
-      const isOwn = (write: string) => !ofRivals.has(revisionOf(write));
-      const own = (vector: FieldVersionVector) => ({
+  const changes = sides.map((): VectorChange[] => []);
+  for (const { from, to } of moves) {
+    const known = sides.map((side) => revisionsThatWrote(to, side));
+    const all = new Set(known.flatMap((each) => [...each]));
+    for (const [at, side] of sides.entries()) {
+      if (known[at]!.size === all.size) continue;
+      const isOwn = (write: FieldWriteId) => !all.has(asUntimed(write)) || known[at]!.has(asUntimed(write));
+      const own = ({ heads, past, ...vector }: FieldVersionVector) => ({
         ...vector,
-        heads: vector.heads.filter(isOwn),
-        past: vector.past.filter(isOwn),
+        heads: heads.filter(isOwn),
+        past: past.filter(isOwn),
       });
-      const removed = ofRivals.size > 0 ? from.filter((path) => fieldAt(side, path).value === undefined) : [];
-      return removed.map((path) => [reachablePathOf(side, path), own] as const);
-    });
-    return changes.length > 0 ? { ...merged[at]!, vector: withChangedVectors(side, changes).vector } : merged[at]!;
-  });
+      for (const path of from)
+        if (fieldAt(side, path).value === undefined) changes[at]!.push([reachablePathOf(side, path), own]);
+    }
+  }
+  return merged.map((side, at) => ({ ...side, vector: withChangedVectors(sides[at]!, changes[at]!).vector }));
 }

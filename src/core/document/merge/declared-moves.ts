@@ -89,9 +89,10 @@ function missingRemovalsOf(side: VersionedField, move: MovedPaths, sides: readon
   });
 }
 
-const asUntimed = (write: FieldWriteId) => asMovedWrite(write, false);
+/** Equal for all writes of one revision, and for their moved forms. */
+export const asUntimed = (write: FieldWriteId) => asMovedWrite(write, false);
 
-/** Against an upgrade's move, a plain removal would count as the old app's, and stop the merge (upgrade-writes.ts). */
+/** A removal that version 2 has recorded stands for its value of the new name, which a later rewrite of the shape must not replace. */
 function isRival(other: VersionedField, own: VersionedField): boolean {
   const clashes =
     other.value === undefined
@@ -116,6 +117,26 @@ function unseenWritesAt(
     return heads.map((write) => [asUntimed(write), { to, write }] as const);
   });
   return [...new Map(all).values()];
+}
+
+/** For `hasEditAgainstUpgrade`: whoever has removed an old field and written its new one was no old app. */
+export function withRemovalsAsMoves(sides: readonly VersionedField[], rules: FieldRules | undefined): VersionedField[] {
+  const moves = listMovedPaths(listDeclaredMoves(rules), sides);
+  return sides.map((side) => {
+    const changes = moves.flatMap(({ from, to }) => {
+      const written = revisionsThatWrote(to, side);
+      return from.flatMap((path) => {
+        const { value, vector } = fieldAt(side, path);
+        const moved = value === undefined ? vector.heads.map(asUntimed).filter((each) => written.has(each)) : [];
+        return moved.length > 0 ? [[path, () => ({ ...vector, heads: [...vector.heads, ...moved] })] as const] : [];
+      });
+    });
+    return withChangedVectors(side, changes);
+  });
+}
+
+export function revisionsThatWrote(paths: readonly Path[], side: VersionedField): ReadonlySet<FieldWriteId> {
+  return new Set(paths.flatMap((path) => listVersionVectorWriteIds(fieldAt(side, path).vector).map(asUntimed)));
 }
 
 /**

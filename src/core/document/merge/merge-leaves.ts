@@ -36,7 +36,7 @@ import {
 } from './conflict-resolution.ts';
 import { withoutRemovalsOfRivals } from './contested-moves.ts';
 import { withFewHeads } from './crowded-heads.ts';
-import { withMissingRemovals } from './declared-moves.ts';
+import { withMissingRemovals, withRemovalsAsMoves } from './declared-moves.ts';
 import { encodeTombstoneVersions, wasWrittenAnew, withCounts } from './deleted-counts.ts';
 import { deletionsOfDocument, findPrevailingDeletion, readTombstones, type Tombstone } from './deletions.ts';
 import {
@@ -129,8 +129,8 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   const whole = sides.map((side, at) =>
     text && 'text' in chosenBodies[at]! ? { ...side, value: { ...side.value, text: '' } } : side,
   );
+  if (hasEditAgainstUpgrade(withRemovalsAsMoves(whole, history.rules))) return () => ({ kind: 'kept' });
   const withRemovals = withMissingRemovals(whole, history.rules);
-  if (hasEditAgainstUpgrade(withRemovals)) return () => ({ kind: 'kept' });
   const addsRemovals = withRemovals !== whole;
   // A text is merged apart from the fields, so no removal could contest it.
   if (addsRemovals && (input.isOfDevice || whole.some((side, at) => side !== sides[at])))
