@@ -142,3 +142,11 @@ describe.each(['latest', 'conflict'] as const)("under '*': '%s'", (rule) => {
 
   it('a validation function changes nothing of that', { timeout }, () => holds(20, (story) => play(story, rule, true)));
 });
+
+it('a count counts that follows the offline resolution of a conflict', () => {
+  const story = ['1 title', '0 title', '1 sync', '0 sync', '2 sync', '2 settle', '2 take', '0 take'].map((step) => ({
+    person: Number(step[0]),
+    kind: step.slice(2) as (typeof kinds)[number],
+  }));
+  return play({ steps: story, beginsUpdated: [false, false, false], counterAt: 5, hasName: true }, 'conflict', false);
+});

@@ -97,8 +97,9 @@ export function ruledOutdatedEdit(
 ): FieldVersions | undefined {
   if (recorded.ruledBy === undefined || recorded.ruledBy === hashOfRules(history)) return undefined;
   const own = withInitialFieldVersions(history, revision);
-  const { areEdits, parents, writeId } = editsSinceAncestor(history, revision, isKnown);
-  if (own === undefined || !areEdits) return undefined;
+  // A resolved conflict may lie in between. The recorded vectors tell for each field whether it has brought other people's writes.
+  const { hasDeletion, parents, writeId } = editsSinceAncestor(history, revision, isKnown);
+  if (own === undefined || hasDeletion) return undefined;
   const vector = withMissingTallies({ ...own, vector: recorded }, parents, documentRuleScope(history.rules), {
     writeId,
   });
@@ -123,8 +124,9 @@ function editsSinceAncestor(
   const parents = ancestor ? [withStoredTallies(history, id, ancestor)] : [];
   const [writeId, ...skipped] = edits.map((edit) => writeIdOfRevision(edit.revision, digest)) as [string, ...string[]];
   const isFlagged = edits.some((edit) => wasMadeUnderFieldRules(edit.revision));
-  const areEdits = !start?.deleted && edits.every((edit) => !edit.deleted && edit.parents.length < 2);
-  return { areEdits, isFlagged, parents, skipped, writeId };
+  const hasDeletion = [start, ...edits].some((each) => each?.deleted);
+  const areEdits = !hasDeletion && edits.every((edit) => edit.parents.length < 2);
+  return { areEdits, hasDeletion, isFlagged, parents, skipped, writeId };
 }
 
 interface ForeignRevisionOptions {
