@@ -125,7 +125,7 @@ describe('a merge', () => {
   it.each([true, false])(
     'lets an old app replace only the title of its side (writers know the move: %s)',
     async (knows) => {
-      const fields = { '*': 'conflict', ...(!knows && { 'name -> title': 'conflict' }) } as const;
+      const fields: Fields = { '*': 'conflict', ...(!knows && { 'name -> title': 'conflict' }) };
       const list = await ShoppingList.create(world, fields, { name: 'milk' });
       const [anna, cleo, ben] = [await list.person(knows), await list.person(knows), await list.person(false)];
       await anna.patch({ set: { title: 'soy' }, unset: ['name'] });

@@ -143,10 +143,20 @@ describe.each(['latest', 'conflict'] as const)("under '*': '%s'", (rule) => {
   it('a validation function changes nothing of that', { timeout }, () => holds(20, (story) => play(story, rule, true)));
 });
 
-it('a count counts that follows the offline resolution of a conflict', () => {
-  const story = ['1 title', '0 title', '1 sync', '0 sync', '2 sync', '2 settle', '2 take', '0 take'].map((step) => ({
-    person: Number(step[0]),
-    kind: step.slice(2) as (typeof kinds)[number],
-  }));
-  return play({ steps: story, beginsUpdated: [false, false, false], counterAt: 5, hasName: true }, 'conflict', false);
+it.each([
+  [
+    'a count after the offline resolution of a conflict',
+    5,
+    '1 title, 0 title, 1 sync, 0 sync, 2 sync, 2 settle, 2 take, 0 take',
+  ],
+  [
+    'the upgrade of a name that its author has replaced',
+    0,
+    '1 title, 0 title, 0 sync, 0 title, 2 sync, 2 aisle, 0 sync',
+  ],
+])('the law holds for %s', (_, counterAt, text) => {
+  const story = text
+    .split(', ')
+    .map((step) => ({ person: Number(step[0]), kind: step.slice(2) as (typeof kinds)[number] }));
+  return play({ steps: story, beginsUpdated: [false, false, false], counterAt, hasName: true }, 'conflict', false);
 });

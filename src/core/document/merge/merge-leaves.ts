@@ -57,6 +57,7 @@ import {
   type RevisionBodyAndAttachments,
   type VersionedField,
 } from './field-versions.ts';
+import { findOutdatedMoves } from './renamed-fields.ts';
 import { ruledMergeSides } from './ruled-revisions.ts';
 import { formatTallies } from './tallied-fields.ts';
 import { planTextFieldMerge } from './text-field-merge.ts';
@@ -136,7 +137,10 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   if (addsRemovals && (input.isOfDevice || whole.some((side, at) => side !== sides[at])))
     return () => ({ kind: 'kept' });
   const texts = text && planTextFieldMerge(text, sides, chosenBodies, history);
-  const dropped = tombstones.flatMap(({ vector }) => vector.dropped ?? []);
+  const dropped = [
+    ...tombstones.flatMap(({ vector }) => vector.dropped ?? []),
+    ...findOutdatedMoves(sides, history.digest),
+  ];
   // Field versions may still show that only one side has written the text. Not so in a save, where `latest` would drop words.
   const byFields = text?.isOfDocument && !history.isSynthetic && planLeafMerge({ ...input, rule: 'merge' });
   return () => {

@@ -19,7 +19,9 @@ import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import { documentRuleScope, type FieldRules } from './field-rules.ts';
 import {
+  createSeenWritePredicate,
   digestOfString,
+  emptyVersionVector,
   type FieldVersionVector,
   type FieldWriteId,
   isMovedWrite,
@@ -154,6 +156,19 @@ export function findLinkedFields(revision: VersionedField, digest: DigestFunctio
         .map((link) => ({ from, isRename: isTimed, isTimed, to: names.get(link)! })),
     );
   });
+}
+
+/** The moved writes whose real ones an old app has replaced. As `dropped` writes, they contest no value of the new name. */
+export function findOutdatedMoves(sides: readonly VersionedField[], digest: DigestFunction): FieldVersionVector[] {
+  return sides.flatMap((side) =>
+    findLinkedFields(side, digest).flatMap(({ from, to }) => {
+      const holders = sides.map((other) => fieldAt(other, from)).filter(({ value }) => value !== undefined);
+      const isReplaced = createSeenWritePredicate(holders.flatMap(({ vector }) => vector.past));
+      const { vector } = fieldAt(side, [to]);
+      const heads = vector.heads.filter((head) => realWritesOf(vector, [head]).some(isReplaced));
+      return heads.length > 0 ? withMemberVectors(emptyVersionVector, [[to, { heads, past: [] }]]) : [];
+    }),
+  );
 }
 
 function listLinkedVectors({ members = {} }: FieldVersionVector, path: Path): [Path, FieldVersionVector][] {
