@@ -6,6 +6,7 @@ import { connect } from '../../src/sdk/client/client.ts';
 import { foundMoveRulesOf, requireMoveRules } from '../../src/sdk/client/documents/move-rules.ts';
 import { findMovedFields } from '../../src/sdk/client/documents/moved-fields.ts';
 import { sizeOfRun } from '../runner/cases.ts';
+import { knownDefect } from '../support/known-defect.ts';
 import { noNetwork, RuledWorld, strategies } from './ruled-world.ts';
 import { ShoppingList, sidesIn } from './shopping-list.ts';
 
@@ -175,6 +176,12 @@ it.each([
   await sidesNow();
   await people[0]!.tab(noNetwork, (items) => items.save(seen!, saved));
   expect((await sidesNow()).map((side) => rename(side).title)).toEqual(['soy', 'oat']);
+});
+
+it('a title shows that a device without the upgrade writes beside the old name', async () => {
+  const { sidesNow } = await race(rules, { name: 'milk' }, [{ title: 'soy' }]);
+  const titles = (await sidesNow()).map((side) => rename(side).title);
+  knownDefect(() => expect(titles).toContain('soy'));
 });
 
 describe.each(strategies)('in a %s database, a script', (strategy) => {
