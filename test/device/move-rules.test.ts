@@ -114,6 +114,25 @@ describe('a merge', () => {
     expect(await sidesNow()).toEqual([merged, { ...merged, name: 'oat' }]);
   });
 
+  it.each(strategies)('of a %s database merges the text beside a contested value', async (strategy) => {
+    const edits = [
+      { title: 'soy', count: 1, text: 'cold and fresh' },
+      { name: 'oat', count: 10 },
+    ];
+    const { sidesNow } = await race(rules, { title: 'milk', count: 0, text: 'fresh' }, edits, strategy);
+    const merged = { count: 11, text: 'cold and fresh', title: 'soy' };
+    expect(await sidesNow()).toMatchObject([merged, { ...merged, name: 'oat' }]);
+  });
+
+  it.each([
+    ['text', 'body'],
+    ['body', 'text'],
+  ])('keeps both values of a move from %s to %s', async (from, to) => {
+    const edits = [{ [to]: 'soy' }, { [from]: 'oat' }];
+    const { sidesNow } = await race({ [`${from} -> ${to}`]: 'conflict' }, { [to]: 'milk' }, edits);
+    expect((await sidesNow()).map((side: Fields) => side[from] ?? side[to]).sort()).toEqual(['oat', 'soy']);
+  });
+
   it('lets no script that rewrites the old shape win against an offline edit', async () => {
     const edits = [{ name: 'oat' }, { name: undefined, title: 'milk' }];
     const { list, sidesNow } = await race(rules, { name: 'milk' }, edits);
@@ -185,20 +204,34 @@ it('a title shows that a device without the upgrade writes beside the old name',
 });
 
 describe.each(strategies)('in a %s database, a script', (strategy) => {
+  const manyFields = Object.fromEntries(Array.from({ length: 5_000 }, (_, at) => [`f${at}`, { name: at }]));
+  const fields = { ...rules, 'up.* -> votes.*': 'conflict', 'up.* -> total': 'conflict' } as const;
   async function itemsWith(first: Fields, options = {}) {
-    const { name } = await ShoppingList.create(world, rules, first, strategy);
+    const { name } = await ShoppingList.create(world, fields, first, strategy);
     return connect(world.node, options).database<Fields>(name);
   }
 
   it('cannot write a title that the old name would hide', async () => {
     const items = await itemsWith({ name: 'milk' });
-    const [stored, reason] = [(await items.get('a'))!, expect.stringContaining('Remove "name" in the same write')];
+    const [stored, reason] = [(await items.get('a'))!, expect.stringContaining('the new shape, without "name"')];
     await expect(items.put({ ...stored, title: 'soy' })).rejects.toMatchObject({ status: 400, reason });
     await expect(items.patch('a', { set: { title: 'soy' } })).rejects.toMatchObject({ status: 400, reason });
     expect(await items.bulk([{ ...stored, title: 'soy' }])).toMatchObject([{ reason }]);
     expect(await items.get('a')).toEqual(stored);
-    const ofEmpty = await itemsWith({ name: '' });
-    await expect(ofEmpty.patch('a', { set: { title: 'soy' } })).rejects.toMatchObject({ status: 400, reason });
+  });
+
+  it.each<[string, string, Fields, Fields]>([
+    ['an empty text', 'name', { name: '' }, { title: 'soy' }],
+    ['a null', 'name', { name: null }, { title: 'soy' }],
+    ['a flag that is off', 'name', { name: false }, { title: 'soy' }],
+    ['an object', 'name', { name: { en: 'milk' }, title: { en: 'oat' } }, { title: { en: 'soy' } }],
+    ['a large document', 'name', { ...manyFields, name: 'milk' }, { title: 'soy' }],
+    ['a field that * stands for', 'up.anna', { up: { anna: 1, ben: 2 } }, { votes: { anna: 3 } }],
+    ['one of many fields that fill one', 'up.anna', { up: { anna: 1 } }, { total: 3 }],
+  ])('cannot write beside the old value in %s', async (_, from, first, set) => {
+    const items = await itemsWith(first);
+    const reason = expect.stringContaining(`keeps "${from}"`);
+    await expect(items.patch('a', { set })).rejects.toMatchObject({ status: 400, reason });
   });
 
   it.each<[string, Fields, Fields, object?]>([
@@ -206,8 +239,8 @@ describe.each(strategies)('in a %s database, a script', (strategy) => {
     ['writes both names', { name: 'milk' }, { name: 'soy', title: 'Soy' }],
     ['copies the value', { name: 'milk' }, { name: 'milk', title: 'milk' }],
     ['changes another field', { name: 'oat', title: 'milk' }, { name: 'oat', title: 'milk', done: true }],
-    ['keeps an empty old value', { name: null }, { name: null, title: 'soy' }],
-    ['keeps a flag that is off', { name: false }, { name: false, title: 'soy' }],
+    ['keeps the old field of another name', { up: { ben: 2 } }, { up: { ben: 2 }, votes: { anna: 3 } }],
+    ['writes a large document that has the old name further in', manyFields, { ...manyFields, title: 'soy' }],
     ['names its app', { name: 'milk' }, { name: 'milk', title: 'soy' }, { app: { name: 'shop', version: 1 } }],
   ])('passes if it %s', async (_, first, next, options) => {
     const items = await itemsWith(first, options);
@@ -220,7 +253,12 @@ const writers = ['old app', 'old app', 'plain', 'plain', 'version 2'] as const;
 const stories = fc.record({
   strategy: fc.constantFrom(...strategies),
   isValidated: fc.boolean(),
-  first: fc.constantFrom({ name: 'milk' }, { title: 'milk' }),
+  first: fc.constantFrom(
+    { name: 'milk' },
+    { title: 'milk' },
+    { name: 'milk', text: 'a' },
+    { title: 'milk', text: 'a' },
+  ),
   /** Who acts, how, and whether that person syncs before and afterwards. */
   steps: fc.array(
     fc.tuple(fc.nat(writers.length - 1), fc.constantFrom('write', 'write', 'count'), fc.boolean(), fc.boolean()),

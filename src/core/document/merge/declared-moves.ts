@@ -6,13 +6,10 @@
  *                  └── {title: milk, name: oat}     Ben's old app. The upgrade would show the merge as oat, so `name` is contested
  */
 
-import { valueAtFieldPath } from '../json/field-paths.ts';
-import { isJsonObject, type JsonObject } from '../json/json-values.ts';
-import { fieldValueComparisonKey, findUnseenFieldWrites } from './field-merge.ts';
+import { findUnseenFieldWrites } from './field-merge.ts';
 import { type DeclaredMove, type FieldRules, listDeclaredMoves } from './field-rules.ts';
 import {
   createSeenWritePredicate,
-  emptyVersionVector,
   type FieldVersionVector,
   type FieldWriteId,
   isMovedWrite,
@@ -37,12 +34,17 @@ interface HiddenWrite {
   readonly write: FieldWriteId;
 }
 
-/** A `*` in the new path stands for the same name as in the old one, if both have equally many and differ. */
+const wildcardsOf = (path: Path) => path.flatMap((name, at) => (name === '*' ? at : []));
+
+/** Whether each `*` in the new path stands for the same name as in the old one. */
+export function pairsItsWildcards({ from, to }: DeclaredMove): boolean {
+  return wildcardsOf(from).length === wildcardsOf(to).length && `${from}` !== `${to}`;
+}
+
 export function listMovedPaths(moves: readonly DeclaredMove[], sides: readonly VersionedField[]): MovedPaths[] {
-  const starsOf = (path: Path) => path.flatMap((name, at) => (name === '*' ? at : []));
   return moves.flatMap(({ from, to }) => {
-    const [own, others, paths] = [starsOf(from), starsOf(to), pathsMatching(from, sides)];
-    if (own.length !== others.length || `${from}` === `${to}`) return { from: paths, to: pathsMatching(to, sides) };
+    const [own, others, paths] = [wildcardsOf(from), wildcardsOf(to), pathsMatching(from, sides)];
+    if (!pairsItsWildcards({ from, to })) return { from: paths, to: pathsMatching(to, sides) };
     const targetOf = (path: Path) => to.map((name, at) => (name === '*' ? path[own[others.indexOf(at)]!]! : name));
     return paths.map((path) => ({ from: [path], to: [targetOf(path)] }));
   });
@@ -137,30 +139,4 @@ export function withRemovalsAsMoves(sides: readonly VersionedField[], rules: Fie
 
 export function revisionsThatWrote(paths: readonly Path[], side: VersionedField): ReadonlySet<FieldWriteId> {
   return new Set(paths.flatMap((path) => listVersionVectorWriteIds(fieldAt(side, path).vector).map(asUntimed)));
-}
-
-/**
- * The move whose old field an edit keeps, although it gives the new one another value. A flag such as `archived: false` beside a
- * value of another type usually hides nothing. An object, or a rule for any old name, does not tell which values belong together.
- */
-export function findMoveThatHidesEdit(
-  [before, after]: readonly [JsonObject, JsonObject],
-  moves: readonly DeclaredMove[],
-): DeclaredMove | undefined {
-  const isSame = (one: unknown, other: unknown) => fieldValueComparisonKey(one) === fieldValueComparisonKey(other);
-  const hides = ({ from, to }: DeclaredMove) => {
-    const [old, value] = [valueAtFieldPath(after, from), valueAtFieldPath(after, to)];
-    if (!(old || (old !== null && typeof old === typeof value)) || value === undefined || isJsonObject(value))
-      return false;
-    return (
-      isSame(old, valueAtFieldPath(before, from)) && !isSame(value, old) && !isSame(value, valueAtFieldPath(before, to))
-    );
-  };
-  const document = { value: after, vector: emptyVersionVector, descendsFrom: () => false };
-  return listMovedPaths(
-    moves.filter(({ from }) => from.at(-1) !== '*'),
-    [document],
-  )
-    .flatMap(({ from, to }) => (from.length === 1 && to.length === 1 ? { from: from[0]!, to: to[0]! } : []))
-    .find(hides);
 }

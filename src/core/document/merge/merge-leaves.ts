@@ -134,8 +134,9 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   const withRemovals = withMissingRemovals(whole, history.rules);
   const addsRemovals = withRemovals !== whole;
   // A text is merged apart from the fields, so no removal could contest it.
-  if (addsRemovals && (input.isOfDevice || whole.some((side, at) => side !== sides[at])))
-    return () => ({ kind: 'kept' });
+  const movesText = () =>
+    withRemovals.some(({ vector }, at) => vector.members?.text !== sides[at]!.vector.members?.text);
+  if (addsRemovals && (input.isOfDevice || (text && movesText()))) return () => ({ kind: 'kept' });
   const texts = text && planTextFieldMerge(text, sides, chosenBodies, history);
   const dropped = [
     ...tombstones.flatMap(({ vector }) => vector.dropped ?? []),
@@ -152,7 +153,7 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
       fields[at]!.text !== chosenBodies[at]!.text &&
       !history.isSynthetic &&
       !descendsFromTextMerge(history.graph, chosen[at]!.revision);
-    const compared = addsRemovals ? withRemovals : sides;
+    const compared = sides.map((side, at) => ({ ...side, vector: withRemovals[at]!.vector }));
     const goals = goalsOf(sides, fields, { compared, dropped, history, takesFirstText });
     // Once the old app's side has taken the new value, only the stored removal keeps the sides apart.
     if (addsRemovals && !goals.every(({ recordsAllWrites }) => recordsAllWrites)) return { kind: 'kept' };

@@ -193,13 +193,6 @@ export function keepCompactedFieldVersions(
   }
 }
 
-/** False, and nothing is spent, if the contents are too large to be parsed within a batch. */
-export function spendOnComparison(batch: WriteBatch, contents: readonly RevisionBodyAndAttachments[]): boolean {
-  const cost = contents.reduce((sum, content) => sum + preciseCostOfVersioning(content), 0);
-  if (cost <= versioningCostMax) batch.spend(cost);
-  return cost <= versioningCostMax;
-}
-
 /** Work that would read too much has no result, because field versions from a part of the history would be worse than none. */
 function withinBudget(
   batch: WriteBatch,

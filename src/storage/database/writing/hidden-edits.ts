@@ -4,15 +4,16 @@
  */
 
 import { formatFieldPath } from '../../../core/document/json/field-paths.ts';
-import { findMoveThatHidesEdit } from '../../../core/document/merge/declared-moves.ts';
-import { listDeclaredMoves } from '../../../core/document/merge/field-rules.ts';
-import { parseRevisionBody } from '../../../core/document/merge/field-versions.ts';
+import { formatDeclaredMove, listDeclaredMoves } from '../../../core/document/merge/field-rules.ts';
+import { findKeptOldField } from '../../../core/document/merge/kept-old-fields.ts';
 import { failure, type TercetError } from '../../../core/errors/errors.ts';
-import { spendOnComparison } from '../conflicts/batch-field-versions.ts';
 import type { DocumentEdit } from '../model.ts';
 import type { DocumentHead } from '../storage/records.ts';
 import { readRevisionBodyInBatch } from './edited-revision.ts';
 import type { WriteBatch } from './write-batch.ts';
+import { writeCostWeights } from './write-batch-cost.ts';
+
+const decoder = new TextDecoder();
 
 export function checkHiddenEdit(
   batch: WriteBatch,
@@ -20,14 +21,15 @@ export function checkHiddenEdit(
   head: DocumentHead | undefined,
 ): TercetError | undefined {
   if (!isOutsideApp || !batch.fieldRules || deleted || sides || !head || !base) return undefined;
-  const moves = listDeclaredMoves(batch.fieldRules);
-  const before = moves.length > 0 && readRevisionBodyInBatch(batch, head, base);
-  if (!before || !spendOnComparison(batch, [before, { attachments: [], body }])) return undefined;
-  const move = findMoveThatHidesEdit([parseRevisionBody(before), parseRevisionBody({ body })], moves);
-  if (move === undefined) return undefined;
-  const [from, to] = [move.from, move.to].map((path) => JSON.stringify(formatFieldPath(path)));
+  const rules = listDeclaredMoves(batch.fieldRules);
+  const before = rules.length > 0 && readRevisionBodyInBatch(batch, head, base)?.body;
+  if (!before) return undefined;
+  batch.spend((before.length + body.length) * writeCostWeights.versionedTextByte);
+  const kept = findKeptOldField({ before: decoder.decode(before), after: decoder.decode(body) }, rules);
+  if (kept === undefined) return undefined;
+  const [from, to] = [kept.move.from, kept.move.to].map((path) => JSON.stringify(formatFieldPath(path)));
   return failure(
     'bad_request',
-    `The app makes ${to} from the old field ${from}, so it would not show this value. Remove ${from} in the same write. If this document uses both names, send the name of your app, by the option \`app\` or the parameter \`tercet_app\`.`,
+    `This write changes ${to} and keeps ${from}, whose value the app would show in its place (rule ${JSON.stringify(formatDeclaredMove(kept.rule))}). Write the new shape, without ${from}. If this document uses both fields, name your app by the option \`app\` or the parameter \`tercet_app\`.`,
   );
 }
