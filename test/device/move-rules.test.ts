@@ -234,6 +234,14 @@ describe.each(strategies)('in a %s database, a script', (strategy) => {
     await expect(items.patch('a', { set })).rejects.toMatchObject({ status: 400, reason });
   });
 
+  it('cannot keep both shapes in more fields than a node compares', async () => {
+    const items = await itemsWith({ up: { ...manyFields, anna: 1 } });
+    const reason = expect.stringContaining('both shapes of the rule "up.* -> votes.*", in over 5000 fields');
+    await expect(items.patch('a', { set: { votes: { ben: 1 } } })).rejects.toMatchObject({ status: 400, reason });
+    await items.patch('a', { set: { done: true } });
+    expect(await items.get('a')).toMatchObject({ done: true });
+  });
+
   it.each<[string, Fields, Fields, object?]>([
     ['removes the old name', { name: 'milk' }, { title: 'soy' }],
     ['writes both names', { name: 'milk' }, { name: 'soy', title: 'Soy' }],
@@ -241,6 +249,7 @@ describe.each(strategies)('in a %s database, a script', (strategy) => {
     ['changes another field', { name: 'oat', title: 'milk' }, { name: 'oat', title: 'milk', done: true }],
     ['keeps the old field of another name', { up: { ben: 2 } }, { up: { ben: 2 }, votes: { anna: 3 } }],
     ['writes a large document that has the old name further in', manyFields, { ...manyFields, title: 'soy' }],
+    ['keeps as many old fields as a node compares', { up: manyFields }, { up: manyFields, votes: { anna: 3 } }],
     ['names its app', { name: 'milk' }, { name: 'milk', title: 'soy' }, { app: { name: 'shop', version: 1 } }],
   ])('passes if it %s', async (_, first, next, options) => {
     const items = await itemsWith(first, options);

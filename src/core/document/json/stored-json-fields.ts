@@ -14,21 +14,27 @@ const [quote, backslash, comma, openArray, closeArray, openObject, closeObject] 
   character.charCodeAt(0),
 );
 
-/** The fields at each pattern, in which `*` is any name. An object is read once, however many patterns lead into it. */
-export function findStoredFields(json: string, patterns: readonly Path[]): StoredField[][] {
+/** The first `countMax` fields at each pattern, in which `*` is any name. An object is read once, however many patterns lead into it. */
+export function findStoredFields(json: string, patterns: readonly Path[], countMax: number): StoredField[][] {
   const found = patterns.map((): StoredField[] => []);
   const visit = (text: string, path: Path, matching: readonly number[]) => {
     const nextNameOf = (at: number) => patterns[at]![path.length];
-    for (const at of matching) if (nextNameOf(at) === undefined) found[at]!.push({ path, text });
-    const names = new Set(matching.flatMap((at) => nextNameOf(at) ?? []));
+    const names = new Set<string>();
+    for (const at of matching) {
+      const name = nextNameOf(at);
+      if (name === undefined) found[at]!.push({ path, text });
+      else names.add(name);
+    }
     if (names.size === 0 || text[0] !== '{') return;
     for (let start = 1; start < text.length - 1; ) {
       const colon = endOfString(text, start) + 1;
       const [quoted, end] = [text.slice(start + 1, colon - 1), endOfValue(text, colon + 1)];
       const name: string = quoted.includes('\\') ? JSON.parse(`"${quoted}"`) : quoted;
       if (names.has('*') || names.has(name)) {
-        const inner = matching.filter((at) => nextNameOf(at) === name || nextNameOf(at) === '*');
-        visit(text.slice(colon + 1, end), [...path, name], inner);
+        const inner = matching.filter(
+          (at) => found[at]!.length < countMax && (nextNameOf(at) === name || nextNameOf(at) === '*'),
+        );
+        if (inner.length > 0) visit(text.slice(colon + 1, end), [...path, name], inner);
       }
       start = end + 1;
     }

@@ -27,11 +27,11 @@ const textAt = (document: JsonObject, path: Path) => {
 
 it('finds the same fields in stored JSON as in its parsed value', () => {
   fc.assert(
-    fc.property(documents, fc.array(patterns), (document, wanted) => {
+    fc.property(documents, fc.array(patterns), fc.nat(9), (document, wanted, countMax) => {
       const json = canonicalStoredJson(document);
       const fieldsAt = (pattern: Path) =>
         pathsIn(JSON.parse(json), pattern).map((path) => ({ path, text: textAt(document, path) }));
-      expect(findStoredFields(json, wanted)).toEqual(wanted.map(fieldsAt));
+      expect(findStoredFields(json, wanted, countMax)).toEqual(wanted.map((each) => fieldsAt(each).slice(0, countMax)));
     }),
     { numRuns: 1_000 },
   );

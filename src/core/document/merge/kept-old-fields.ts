@@ -9,9 +9,12 @@ import type { DeclaredMove } from './field-rules.ts';
 
 export interface KeptOldField {
   readonly rule: DeclaredMove;
-  /** The paths in this document. */
-  readonly move: DeclaredMove;
+  /** The paths in this document. Missing if the rule covers too many fields to compare them. */
+  readonly move?: DeclaredMove;
 }
+
+/** For each side of a rule with `*`. A write batch waits for the comparison. */
+export const comparedFieldsMax = 5_000;
 
 const keyOf = (names: readonly string[]) => JSON.stringify(names);
 
@@ -20,23 +23,30 @@ export function findKeptOldField(
   bodies: { readonly before: string; readonly after: string },
   rules: readonly DeclaredMove[],
 ): KeptOldField | undefined {
-  const oldFields = findStoredFields(
-    bodies.after,
-    rules.map(({ from }) => from),
-  );
-  // Most documents have no old field, and are read only this once.
-  const concerned = rules.filter((_, at) => oldFields[at]!.length > 0);
-  const patterns = concerned.flatMap(({ from, to }) => [from, to]);
-  const [before, after] = [findStoredFields(bodies.before, patterns), findStoredFields(bodies.after, patterns)];
-  const fieldsAt = (at: number, { areChanged }: { readonly areChanged: boolean }) => {
-    const texts = new Map(before[at]!.map(({ path, text }) => [keyOf(path), text]));
-    return after[at]!.filter(({ path, text }) => (texts.get(keyOf(path)) !== text) === areChanged);
-  };
-  for (const [at, rule] of concerned.entries()) {
-    const move = findPair(rule, fieldsAt(2 * at, { areChanged: false }), fieldsAt(2 * at + 1, { areChanged: true }));
+  const after = findMovedFields(bodies.after, rules);
+  // Most documents have only one shape, and are read only this once.
+  const concerned = [...after].flatMap(([rule, { from, to }]) => (from.length > 0 && to.length > 0 ? rule : []));
+  const before = findMovedFields(bodies.before, concerned);
+  for (const [rule, former] of before) {
+    const { from, to } = after.get(rule)!;
+    if ([from, to, former.from, former.to].some(({ length }) => length > comparedFieldsMax)) return { rule };
+    const [isKept, isUnwritten] = [isAmong(former.from), isAmong(former.to)];
+    const written = to.filter((field) => !isUnwritten(field));
+    const move = findPair(rule, from.filter(isKept), written);
     if (move) return { move, rule };
   }
   return undefined;
+}
+
+function findMovedFields(json: string, rules: readonly DeclaredMove[]) {
+  const patterns = rules.flatMap(({ from, to }) => [from, to]);
+  const found = findStoredFields(json, patterns, comparedFieldsMax + 1);
+  return new Map(rules.map((rule, at) => [rule, { from: found[2 * at]!, to: found[2 * at + 1]! }]));
+}
+
+function isAmong(fields: readonly StoredField[]): (field: StoredField) => boolean {
+  const texts = new Map(fields.map(({ path, text }) => [keyOf(path), text]));
+  return ({ path, text }) => texts.get(keyOf(path)) === text;
 }
 
 function findPair(

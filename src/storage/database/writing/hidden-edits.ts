@@ -5,7 +5,7 @@
 
 import { formatFieldPath } from '../../../core/document/json/field-paths.ts';
 import { formatDeclaredMove, listDeclaredMoves } from '../../../core/document/merge/field-rules.ts';
-import { findKeptOldField } from '../../../core/document/merge/kept-old-fields.ts';
+import { comparedFieldsMax, findKeptOldField } from '../../../core/document/merge/kept-old-fields.ts';
 import { failure, type TercetError } from '../../../core/errors/errors.ts';
 import type { DocumentEdit } from '../model.ts';
 import type { DocumentHead } from '../storage/records.ts';
@@ -27,9 +27,15 @@ export function checkHiddenEdit(
   batch.spend((before.length + body.length) * writeCostWeights.versionedTextByte);
   const kept = findKeptOldField({ before: decoder.decode(before), after: decoder.decode(body) }, rules);
   if (kept === undefined) return undefined;
-  const [from, to] = [kept.move.from, kept.move.to].map((path) => JSON.stringify(formatFieldPath(path)));
+  const rule = JSON.stringify(formatDeclaredMove(kept.rule));
+  const [from, to] = (['from', 'to'] as const).map((side) =>
+    JSON.stringify(formatFieldPath((kept.move ?? kept.rule)[side])),
+  );
+  const cause = kept.move
+    ? `This write changes ${to} and keeps ${from}, whose value the app would show in its place (rule ${rule}).`
+    : `This document has both shapes of the rule ${rule}, in over ${comparedFieldsMax} fields, which are too many to check that the app would show this write.`;
   return failure(
     'bad_request',
-    `This write changes ${to} and keeps ${from}, whose value the app would show in its place (rule ${JSON.stringify(formatDeclaredMove(kept.rule))}). Write the new shape, without ${from}. If this document uses both fields, name your app by the option \`app\` or the parameter \`tercet_app\`.`,
+    `${cause} Write the new shape, without ${from}. If this document uses both fields, name your app by the option \`app\` or the parameter \`tercet_app\`.`,
   );
 }
