@@ -71,9 +71,13 @@ describe('a push', () => {
   });
 });
 
+/** Only this resolver merges a `text` apart from the other fields. Leaderless databases lack it. */
+const resolverOf = (documents: readonly Fields[], strategy: string | undefined) =>
+  documents.some(({ text }) => text) && strategy !== 'leaderless' ? { resolver: 'text' as const } : {};
+
 /** Each person has no upgrade, and makes one of these edits offline. */
 async function race(fields: Fields, first: Fields, edits: readonly Fields[], strategy?: (typeof strategies)[number]) {
-  const list = await ShoppingList.create(world, fields, first, strategy);
+  const list = await ShoppingList.create(world, fields, first, strategy, resolverOf([first, ...edits], strategy));
   const people = await Promise.all(edits.map(() => list.person(false)));
   for (const [at, person] of people.entries()) {
     world.letTimePass();
@@ -284,7 +288,8 @@ it(
   () =>
     fc.assert(
       fc.asyncProperty(stories, async ({ first, isValidated, steps, strategy }) => {
-        const list = await ShoppingList.create(world, { ...rules, '*': 'conflict' }, { ...first, count: 0 }, strategy);
+        const [fields, item] = [{ ...rules, '*': 'conflict' } as const, { ...first, count: 0 }];
+        const list = await ShoppingList.create(world, fields, item, strategy, resolverOf([first], strategy));
         list.upgrade = rename as never;
         if (isValidated) await world.validateBy('', list.name);
         const people = await Promise.all(writers.map((writer) => list.person(writer === 'version 2')));

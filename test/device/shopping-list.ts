@@ -32,8 +32,9 @@ export class ShoppingList {
     fields: Settings['fields'],
     first: Item | undefined,
     strategy: Settings['strategy'] = 'multi-leader',
+    more: Settings = {},
   ): Promise<ShoppingList> {
-    const { name, remote } = await world.emptyBoard({ strategy, ...(fields && { fields }) });
+    const { name, remote } = await world.emptyBoard({ strategy, ...(fields && { fields }), ...more });
     if (first) await remote.put({ _id: 'a', ...(first as object) });
     return new ShoppingList(world, name);
   }
