@@ -208,7 +208,9 @@ it('a title shows that a device without the upgrade writes beside the old name',
 });
 
 describe.each(strategies)('in a %s database, a script', (strategy) => {
-  const manyFields = Object.fromEntries(Array.from({ length: 5_000 }, (_, at) => [`f${at}`, { name: at }]));
+  const fieldsUpTo = (length: number) =>
+    Object.fromEntries(Array.from({ length }, (_, at) => [`f${at}`, { name: at }]));
+  const manyFields = fieldsUpTo(5_000);
   const fields = { ...rules, 'up.* -> votes.*': 'conflict', 'up.* -> total': 'conflict' } as const;
   async function itemsWith(first: Fields, options = {}) {
     const { name } = await ShoppingList.create(world, fields, first, strategy);
@@ -228,6 +230,8 @@ describe.each(strategies)('in a %s database, a script', (strategy) => {
     ['an empty text', 'name', { name: '' }, { title: 'soy' }],
     ['a null', 'name', { name: null }, { title: 'soy' }],
     ['a flag that is off', 'name', { name: false }, { title: 'soy' }],
+    ['a copy, which the upgrade may convert', 'name', { name: true }, { title: true }],
+    ['an item of a list', 'up.0', { up: [1] }, { total: 3 }],
     ['an object', 'name', { name: { en: 'milk' }, title: { en: 'oat' } }, { title: { en: 'soy' } }],
     ['a large document', 'name', { ...manyFields, name: 'milk' }, { title: 'soy' }],
     ['a field that * stands for', 'up.anna', { up: { anna: 1, ben: 2 } }, { votes: { anna: 3 } }],
@@ -238,10 +242,10 @@ describe.each(strategies)('in a %s database, a script', (strategy) => {
     await expect(items.patch('a', { set })).rejects.toMatchObject({ status: 400, reason });
   });
 
-  it('cannot keep both shapes in more fields than a node compares', async () => {
-    const items = await itemsWith({ up: { ...manyFields, anna: 1 } });
-    const reason = expect.stringContaining('both shapes of the rule "up.* -> votes.*", in over 5000 fields');
-    await expect(items.patch('a', { set: { votes: { ben: 1 } } })).rejects.toMatchObject({ status: 400, reason });
+  it('cannot have more fields under the rules than a node compares', async () => {
+    const items = await itemsWith({ up: { ...fieldsUpTo(10_000), anna: 1 } });
+    const reason = expect.stringContaining('match over 20000 names');
+    await expect(items.patch('a', { set: { votes: {}, total: 1 } })).rejects.toMatchObject({ status: 400, reason });
     await items.patch('a', { set: { done: true } });
     expect(await items.get('a')).toMatchObject({ done: true });
   });
@@ -249,17 +253,44 @@ describe.each(strategies)('in a %s database, a script', (strategy) => {
   it.each<[string, Fields, Fields, object?]>([
     ['removes the old name', { name: 'milk' }, { title: 'soy' }],
     ['writes both names', { name: 'milk' }, { name: 'soy', title: 'Soy' }],
-    ['copies the value', { name: 'milk' }, { name: 'milk', title: 'milk' }],
     ['changes another field', { name: 'oat', title: 'milk' }, { name: 'oat', title: 'milk', done: true }],
     ['keeps the old field of another name', { up: { ben: 2 } }, { up: { ben: 2 }, votes: { anna: 3 } }],
     ['writes a large document that has the old name further in', manyFields, { ...manyFields, title: 'soy' }],
-    ['keeps as many old fields as a node compares', { up: manyFields }, { up: manyFields, votes: { anna: 3 } }],
+    ['keeps thousands of other old fields', { up: manyFields }, { up: manyFields, votes: { anna: 3 } }],
     ['names its app', { name: 'milk' }, { name: 'milk', title: 'soy' }, { app: { name: 'shop', version: 1 } }],
   ])('passes if it %s', async (_, first, next, options) => {
     const items = await itemsWith(first, options);
     await items.update('a', () => next);
     expect(await items.get('a')).toMatchObject(next);
   });
+});
+
+it('a script is not told to remove a field that may be of the new shape', async () => {
+  const { name } = await ShoppingList.create(world, { '* -> count': 'conflict' }, { title: 'milk', count: 1 });
+  const reason = expect.stringContaining('(rule "* -> count"). If the document has no old field, name your app');
+  const patched = world.client.database<Fields>(name).patch('a', { set: { count: 2 } });
+  await expect(patched).rejects.toMatchObject({ status: 400, reason });
+});
+
+it('a script can keep any side of a conflict, but cannot merge them into a hidden title', async () => {
+  const { list, sidesNow } = await race(rules, { title: 'milk' }, [{ title: 'soy' }, { name: 'oat' }]);
+  await sidesNow();
+  const { _conflicts = [], _rev } = (await world.client.database(list.name).get('a', { conflicts: true }))!;
+  const settle = async (choice: object) => {
+    const body = JSON.stringify({ sides: [_rev, ..._conflicts], ...choice });
+    const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body };
+    return (await world.fetch(`/${list.name}/_conflicts/a`, init)).status;
+  };
+  expect(await settle({ merged: { name: 'oat', title: 'oat and soy' } })).toBe(400);
+  expect(await settle({ keep: _conflicts[0] })).toBe(201);
+});
+
+it.each([null, 'unknown'])('a client with `upgrade` writes beside an old %j that its table lacks', async (name) => {
+  const upgrade: Upgrade = ({ name, ...item }) => ({ ...item, title: name === 'm' ? 'milk' : item.title });
+  const list = await ShoppingList.create(world, rules, { name, title: 'oat' } as Fields);
+  const items = world.client.database<Fields>(list.name, { upgrade: upgrade as never });
+  await items.update('a', (item) => ({ ...item, title: 'soy' }));
+  expect(await items.get('a')).toMatchObject({ title: 'soy' });
 });
 
 const writers = ['old app', 'old app', 'plain', 'plain', 'version 2'] as const;

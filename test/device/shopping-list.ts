@@ -32,9 +32,9 @@ export class ShoppingList {
     fields: Settings['fields'],
     first: Item | undefined,
     strategy: Settings['strategy'] = 'multi-leader',
-    more: Settings = {},
+    more: { readonly resolver?: 'text' } = {},
   ): Promise<ShoppingList> {
-    const { name, remote } = await world.emptyBoard({ strategy, ...(fields && { fields }), ...more });
+    const { name, remote } = await world.emptyBoard({ strategy, ...(fields && { fields }), ...more } as Settings);
     if (first) await remote.put({ _id: 'a', ...(first as object) });
     return new ShoppingList(world, name);
   }

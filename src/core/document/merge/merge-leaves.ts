@@ -133,7 +133,7 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   if (hasEditAgainstUpgrade(withRemovalsAsMoves(whole, history.rules))) return () => ({ kind: 'kept' });
   const withRemovals = withMissingRemovals(whole, history.rules);
   const addsRemovals = withRemovals !== whole;
-  // A text is merged apart from the fields, so no removal could contest it.
+  // A text is merged apart from the fields, so no removal could contest it. A vector without a removal stays the same object.
   const movesText = () =>
     withRemovals.some(({ vector }, at) => vector.members?.text !== sides[at]!.vector.members?.text);
   if (addsRemovals && (input.isOfDevice || (text && movesText()))) return () => ({ kind: 'kept' });

@@ -3,7 +3,7 @@
  *
  *   request   u48 database │ name │ on whose behalf │ u8 ack │ u8 followers (0: none, 255: majority) │
  *             u8 on timeout │ f64 milliseconds (-1: none) │ u16 count │
- *             edits: id │ base (empty: none) │ idempotency key (empty: none) │ u8 deleted │ u32 length │ body
+ *             edits: id │ base (empty: none) │ idempotency key (empty: none) │ u8 kind │ u32 length │ body
  *   answer    u8 1 │ u16 receipts │ receipts: u8 met │ policy │ u48 term │ u48 index │ f64 elapsed ms │ u8 names │ names │
  *             u16 count │ answers: u8 0, code, reason (failed) or u8 1, revision (written), u16 index of its receipt │
  *                         u8 2, code, reason (refused: it has no outcome) or u8 3 (busy: not begun)
@@ -50,6 +50,8 @@ const noFollowers = 0;
 const majorityOfFollowers = 255;
 const bytesPerUnit = 3;
 const fixedBytes = 128;
+/** A leader of 0.5.0 takes any kind but a deletion for an ordinary edit. */
+const editKinds = { ordinary: 0, deletion: 1, outsideApp: 2 } as const;
 const responseKinds = { failed: 0, written: 1, refused: 2, busy: 3 } as const;
 /** Stands for an answer without a receipt. */
 const noReceipt = 0xffff;
@@ -62,12 +64,13 @@ export function encodeForwardedEdits({ reference, name, onBehalfOf, ack, edits }
   const writer = new ByteWriter(bytesMax).u48(reference).utf8(name).utf8(onBehalfOf);
   writer.u8(policies.indexOf(policy)).u8(followers === 'majority' ? majorityOfFollowers : followers);
   writer.u8(timeouts.indexOf(onTimeout)).f64(timeoutMs).u16(edits.length);
-  for (const { id, base, idempotencyKey = '', follows, deleted, body } of edits) {
+  for (const { id, base, idempotencyKey = '', follows, deleted, isOutsideApp, body } of edits) {
+    const kind = isOutsideApp ? editKinds.outsideApp : editKinds.ordinary;
     writer
       .utf8(id)
       .utf8(base ?? '')
       .utf8(follows === undefined ? idempotencyKey : `${idempotencyKey} ${follows}`)
-      .u8(deleted ? 1 : 0)
+      .u8(deleted ? editKinds.deletion : kind)
       .u32(body.length)
       .bytes(body);
   }
@@ -89,11 +92,12 @@ export function decodeForwardedEdits(bytes: Uint8Array): ForwardedEditsRequest {
 }
 
 function readEdit(reader: ByteReader): DocumentEdit {
-  const [id, baseText, key, deleted] = [reader.utf8(), reader.utf8(), reader.utf8(), reader.u8() === 1];
+  const [id, baseText, key, kind] = [reader.utf8(), reader.utf8(), reader.utf8(), reader.u8()];
+  const [deleted, isOutsideApp] = [kind === editKinds.deletion, kind === editKinds.outsideApp || undefined];
   const body = reader.bytes(reader.u32());
   const base = baseText === '' ? undefined : revisionIn(baseText);
   const [idempotencyKey, follows] = key.split(' ');
-  const edit = { id, base, deleted, body, attachments: [], idempotencyKey: idempotencyKey || undefined };
+  const edit = { id, base, deleted, isOutsideApp, body, attachments: [], idempotencyKey: idempotencyKey || undefined };
   return follows === undefined ? edit : { ...edit, follows: revisionIn(follows) };
 }
 

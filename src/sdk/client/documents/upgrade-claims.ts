@@ -32,7 +32,11 @@ export function claimOf(moved: readonly MovedField[], [base, seen, next, form]: 
   const needed = moved
     .filter(({ to }) => !isSameValue(base[to], form[to]) || !isSameValue(seen[to], next[to]))
     .map(({ from, isRename, to }) => ({ from, to, rename: isRename }));
-  return needed.length + applied.length + replaced.length > 0 ? { moved: needed, applied, replaced } : undefined;
+  // Without a claim, a node refuses a write that keeps an old field, even one that the upgrade ignores.
+  const isKeptUnmoved = (name: string) =>
+    base[name] !== undefined && isSameValue(base[name], form[name]) && !moved.some(({ from }) => from[0] === name);
+  const isNeeded = upgraded.some(isKeptUnmoved) || needed.length + applied.length + replaced.length > 0;
+  return isNeeded ? { moved: needed, applied, replaced } : undefined;
 }
 
 function changedPaths(path: Path, before: unknown, after: unknown): Path[] {

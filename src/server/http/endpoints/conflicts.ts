@@ -133,7 +133,9 @@ export async function handleResolveConflict(exchange: HttpExchange, database: Da
       ? await mergedContent(exchange, database, id, requireJsonObject(merged, '`merged` must be a document'))
       : await keptContent(exchange, database, id, kept);
   const upgrade = parseClaimedUpgrade(exchange.upgrades);
-  const edit = { ...buildDocumentEdit(exchange, incoming, base, attachments, undefined, upgrade), sides };
+  const built = buildDocumentEdit(exchange, incoming, base, attachments, undefined, upgrade);
+  // A kept side has no value that a script has written and an old field could hide.
+  const edit = { ...built, sides, ...(kept && { isOutsideApp: false }) };
   const [outcome] = await writeEditsIdempotently(exchange, database, [edit]);
   const rev = writtenRevisionOrThrow(outcome);
   const undo = { keep: base, sides: [rev] };

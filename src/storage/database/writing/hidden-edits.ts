@@ -4,8 +4,9 @@
  */
 
 import { formatFieldPath } from '../../../core/document/json/field-paths.ts';
+import { pairsItsWildcards } from '../../../core/document/merge/declared-moves.ts';
 import { formatDeclaredMove, listDeclaredMoves } from '../../../core/document/merge/field-rules.ts';
-import { comparedFieldsMax, findKeptOldField } from '../../../core/document/merge/kept-old-fields.ts';
+import { findKeptOldField, type KeptOldField, searchStepsMax } from '../../../core/document/merge/kept-old-fields.ts';
 import { failure, type TercetError } from '../../../core/errors/errors.ts';
 import type { DocumentEdit } from '../model.ts';
 import type { DocumentHead } from '../storage/records.ts';
@@ -14,28 +15,38 @@ import type { WriteBatch } from './write-batch.ts';
 import { writeCostWeights } from './write-batch-cost.ts';
 
 const decoder = new TextDecoder();
+const namingTheApp = 'name your app by the option `app` or the parameter `tercet_app`';
 
 export function checkHiddenEdit(
   batch: WriteBatch,
   { base, body, deleted, isOutsideApp, sides }: DocumentEdit,
   head: DocumentHead | undefined,
 ): TercetError | undefined {
-  if (!isOutsideApp || !batch.fieldRules || deleted || sides || !head || !base) return undefined;
+  if (!isOutsideApp || !batch.fieldRules || deleted || !head || !base) return undefined;
   const rules = listDeclaredMoves(batch.fieldRules);
-  const before = rules.length > 0 && readRevisionBodyInBatch(batch, head, base)?.body;
-  if (!before) return undefined;
-  batch.spend((before.length + body.length) * writeCostWeights.versionedTextByte);
-  const kept = findKeptOldField({ before: decoder.decode(before), after: decoder.decode(body) }, rules);
-  if (kept === undefined) return undefined;
-  const rule = JSON.stringify(formatDeclaredMove(kept.rule));
-  const [from, to] = (['from', 'to'] as const).map((side) =>
-    JSON.stringify(formatFieldPath((kept.move ?? kept.rule)[side])),
-  );
-  const cause = kept.move
-    ? `This write changes ${to} and keeps ${from}, whose value the app would show in its place (rule ${rule}).`
-    : `This document has both shapes of the rule ${rule}, in over ${comparedFieldsMax} fields, which are too many to check that the app would show this write.`;
-  return failure(
-    'bad_request',
-    `${cause} Write the new shape, without ${from}. If this document uses both fields, name your app by the option \`app\` or the parameter \`tercet_app\`.`,
-  );
+  if (rules.length === 0) return undefined;
+  const textOf = (bytes: Uint8Array) => {
+    batch.spend(bytes.length * writeCostWeights.versionedTextByte);
+    return decoder.decode(bytes);
+  };
+  function* parents() {
+    for (const revision of sides ?? [base!]) {
+      const parent = readRevisionBodyInBatch(batch, head!, revision);
+      if (parent) yield textOf(parent.body);
+    }
+  }
+  const spendOnSteps = (steps: number) => batch.spend(steps * writeCostWeights.searchStep);
+  const kept = findKeptOldField(textOf(body), parents(), rules, spendOnSteps);
+  return kept && failure('bad_request', reasonOf(kept));
+}
+
+function reasonOf(kept: KeptOldField | 'too many fields'): string {
+  if (kept === 'too many fields')
+    return `The rules for moves in \`fields\` match over ${searchStepsMax} names in this document, too many to check that no old field hides this write. If none does, ${namingTheApp}.`;
+  const [from, to] = [kept.move.from, kept.move.to].map((path) => JSON.stringify(formatFieldPath(path)));
+  const cause = `This write changes ${to} and keeps ${from}, which the app may show in its place (rule ${JSON.stringify(formatDeclaredMove(kept.rule))}).`;
+  // Such a rule also matches fields of the new shape, which nobody should be told to remove.
+  if (kept.rule.from.at(-1) === '*' && !pairsItsWildcards(kept.rule))
+    return `${cause} If the document has no old field, ${namingTheApp}.`;
+  return `${cause} Write the new shape, without ${from}. If ${from} has to stay, ${namingTheApp}.`;
 }

@@ -27,7 +27,9 @@ export const writeCostWeights = {
   versionedField: 12,
   /** A name on the path of a field that an app's `upgrade` moves. */
   movedName: 100,
-  /** A byte of a long string in such a revision. */
+  /** A step of the search for the old fields of moves, with the comparison of what it finds. */
+  searchStep: 2,
+  /** A byte of a long string in a compared revision. */
   versionedTextByte: 1 / 96,
   /** An id is a part of several keys. */
   idCharacter: 1 / 40,
