@@ -115,7 +115,7 @@ describe('a merge', () => {
     ];
     const { sidesNow } = await race(rules, { title: 'milk', count: 0 }, edits, strategy);
     const merged = { count: 111, note: 'cold', title: 'soy' };
-    expect(await sidesNow()).toEqual([merged, { ...merged, name: 'oat' }]);
+    expect(await sidesNow()).toEqual([merged, { ...merged, name: 'oat', title: 'milk' }]);
   });
 
   it.each(strategies)('of a %s database merges the text beside a contested value', async (strategy) => {
@@ -125,7 +125,7 @@ describe('a merge', () => {
     ];
     const { sidesNow } = await race(rules, { title: 'milk', count: 0, text: 'fresh' }, edits, strategy);
     const merged = { count: 11, text: 'cold and fresh', title: 'soy' };
-    expect(await sidesNow()).toMatchObject([merged, { ...merged, name: 'oat' }]);
+    expect(await sidesNow()).toMatchObject([merged, { ...merged, name: 'oat', title: 'milk' }]);
   });
 
   it.each([
@@ -145,6 +145,38 @@ describe('a merge', () => {
     await saveEachSide(list);
     expect(await titles()).toEqual(['milk', 'oat']);
   });
+
+  it.each<[string, string, Fields[]]>([
+    ['name', 'title', [{ name: 'milk' }, { name: 'oat' }, { title: 'soy' }]],
+    ['place', 'address', [{ place: { a: 0, b: 0 } }, { place: { a: 1, b: 0 } }, { address: { a: 0, b: 2 } }]],
+    ['body', 'text', [{ body: 'milk' }, { body: 'oat' }, { text: 'soy' }]],
+  ])('lets no script that rewrites %s as %s end a conflict', async (from, to, [first, old, written]) => {
+    const fields = { '*': 'latest', [`${from} -> ${to}`]: 'conflict' };
+    const { list, sidesNow } = await race(fields, first!, [old!, { ...written, [from]: undefined }]);
+    await sidesNow();
+    const items = world.client.database<Fields>(list.name);
+    const { [from]: value, ...side } = (await sidesIn(items as never)).find((each) => from in each) as Fields;
+    world.letTimePass();
+    await items.put({ ...side, [to]: value } as never);
+    // Two texts are merged by their lines.
+    const shown = (await sidesNow()).flatMap((each: Fields) => each.text?.split('\n') ?? each[to]);
+    expect(new Set(shown)).toEqual(new Set([old![from], written![to]]));
+  });
+
+  it.each([true, false])(
+    'lets no rewrite of an object win against an offline edit (of version 2: %s)',
+    async (isUpdated) => {
+      const first = { place: { a: 0, b: 0 } } as Fields;
+      const list = await ShoppingList.create(world, { '*': 'latest', 'place -> address': 'conflict' }, first);
+      const upgrade: Upgrade = ({ place, ...item }) => ({ ...item, address: place ?? item.address });
+      list.upgrade = upgrade as never;
+      const anna = await list.person(isUpdated);
+      await anna.patch({ set: { [isUpdated ? 'address.a' : 'place.a']: 1 } });
+      world.letTimePass();
+      await world.client.database<Fields>(list.name).update('a', upgrade as never);
+      expect((await list.sidesAfter(anna)).map((side) => upgrade(side).address.a)).toContain(1);
+    },
+  );
 
   it.each([true, false])(
     'lets an old app replace only the title of its side (writers know the move: %s)',
@@ -265,6 +297,44 @@ describe.each(strategies)('in a %s database, a script', (strategy) => {
   });
 });
 
+describe.each<[string, Fields]>([
+  ['adds a word', { text: 'one two three' }],
+  ['deletes a word', { text: 'one' }],
+  ['changes another field', { note: 'cold' }],
+])('if an old app %s', (_, set) => {
+  it.each<Fields>([{ done: true }, { body: 'new' }])(
+    'a device that moves the text away and saves %j loses none',
+    async (saved) => {
+      const first = { text: 'one two' } as Fields;
+      const list = await ShoppingList.create(world, { '*': 'latest' }, first, 'multi-leader', { resolver: 'text' });
+      list.upgrade = (({ text, ...item }: Fields) => ({ ...item, body: text ?? item.body })) as never;
+      const [anna, ben] = [await list.person(true), await list.person(false)];
+      await ben.patch({ set });
+      await anna.patch({ set: saved });
+      for (const person of [anna, ben]) await person.sync();
+      const bodies = new Set((await list.sidesAfter(anna)).map((side: Fields) => side.body));
+      expect(bodies).toEqual(new Set([saved.body ?? first.text, set.text ?? saved.body ?? first.text]));
+    },
+  );
+});
+
+it('a selector for the new name finds a document in which an old app has written the old one', async () => {
+  const list = await ShoppingList.create(world, rules, { name: 'oat', title: 'milk' });
+  const options = { isNew: true, selector: { title: 'oat' }, upgrade: rename };
+  const shown = await (await world.person(list.name, options as object)).tab(undefined, async (items) => {
+    await items.synced();
+    return items.get('a');
+  });
+  expect(shown).toMatchObject({ title: 'oat' });
+});
+
+it('a rule does not concern design documents', async () => {
+  const { name } = await ShoppingList.create(world, rules, undefined);
+  const designs = world.client.database<Fields>(name);
+  await designs.put({ _id: '_design/a', name: 'milk' });
+  expect(await designs.update('_design/a', (design) => ({ ...design, title: 'soy' }))).toMatchObject({ title: 'soy' });
+});
+
 it('a script is not told to remove a field that may be of the new shape', async () => {
   const { name } = await ShoppingList.create(world, { '* -> count': 'conflict' }, { title: 'milk', count: 1 });
   const reason = expect.stringContaining('(rule "* -> count"). If the document has no old field, name your app');
@@ -330,9 +400,7 @@ it(
         for (const [at, [who, action, syncsBefore, syncsAfter]] of steps.entries()) {
           const write = (item: Fields) => {
             const text = `text ${at}`;
-            // A plain writer sees the stored fields, and writes over both.
-            const overwritten = writers[who] === 'plain' && item.title;
-            for (const replaced of [rename(item).title, overwritten, lastTexts[who]]) current.delete(replaced);
+            for (const replaced of [rename(item).title, lastTexts[who]]) current.delete(replaced);
             current.add(text);
             lastTexts[who] = text;
             return writers[who] === 'old app' ? { ...item, name: text } : { ...rename(item), title: text };

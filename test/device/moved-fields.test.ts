@@ -271,6 +271,17 @@ it.each(['old app', 'version 2'])(
   },
 );
 
+it.each(['milk', 'MILK'])('a restore hides no offline edit after a script has stored the title %s', async (title) => {
+  const list = await ShoppingList.create(world, { '*': 'latest', 'name -> title': 'conflict' }, { name: 'milk' });
+  const items = world.client.database<Fields>(list.name);
+  await items.update('a', () => ({ title }));
+  const anna = await list.person(true);
+  await anna.patch({ set: { title: 'oat' } });
+  world.letTimePass();
+  await items.update('a', () => ({ name: 'milk' }));
+  expect((await list.sidesAfter(anna)).map((side) => side.title).sort()).toEqual(['milk', 'oat']);
+});
+
 it.each(
   [
     {},

@@ -6,6 +6,7 @@
 import { OptionsError, parseCorsOrigin } from '../../core/config/config.ts';
 import { perUserSettingDefinitions } from '../../core/config/per-user-settings.ts';
 import { isJsonObject, type JsonObject } from '../../core/document/json/json-values.ts';
+import { isMoveRule } from '../../core/document/merge/field-rules.ts';
 import { TercetError } from '../../core/errors/errors.ts';
 import { formatUnknownNameMessage } from '../../core/errors/nearest-name.ts';
 import { appDesignId, buildAppIndexDesigns } from '../../core/query/app-designs.ts';
@@ -161,7 +162,7 @@ function replicationOf(definition: JsonObject): JsonObject {
   const named = Object.entries(definition).filter(([name]) => ['strategy', ...settingNames].includes(name));
   const settings = { ...databaseCreationBody(Object.fromEntries(named))?.replication } as JsonObject;
   const { preset, resolver = 'merge', strategy = 'single-leader' } = settings;
-  const rules = within('fields', () => objectWith(definition.fields ?? {}));
+  const rules = within('fields', () => refuseMisspeltMoves(objectWith(definition.fields ?? {})));
   const isMerging = resolver === 'merge' || resolver === 'text';
   const fields = Object.keys(rules).length > 0 ? rules : isMerging ? { '*': 'conflict' } : undefined;
   const replication = withoutUndefined({
@@ -172,6 +173,13 @@ function replicationOf(definition: JsonObject): JsonObject {
   });
   const hasQuorums = 'quorum' in completeReplication(replication);
   return hasQuorums && preset === undefined ? { quorum: 'strict', ...replication } : replication;
+}
+
+/** A node would take `name->title` for the name of a field. */
+function refuseMisspeltMoves(rules: JsonObject): JsonObject {
+  const misspelt = Object.keys(rules).find((key) => /[-=]>|→/.test(key) && !isMoveRule(key));
+  if (misspelt === undefined) return rules;
+  throw new OptionsError(`Write the move "${misspelt}" as "${misspelt.replace(/\s*([-=]+>|→)\s*/, ' -> ')}".`);
 }
 
 function contentsOf(definition: JsonObject, modules: readonly string[]): JsonObject {

@@ -129,6 +129,7 @@ describe('a function', () => {
 
 it.each([
   ['singUp: true', 'There is no setting of an app singUp: did you mean signUp?'],
+  [listWith("fields: { 'name->title': 'conflict' }"), 'fields: Write the move "name->title" as "name -> title".'],
   [listWith('validat() {}'), 'templates.list: There is no setting of a template validat: did you mean validate?'],
   [listWith("fields: { n: 'countr' }"), 'did you mean counter?'],
   [listWith("strategy: 'multi-leader', ack: 'sync'"), 'A multi-leader database has no setting "ack"'],

@@ -13,7 +13,7 @@ const rules = { '*': 'conflict', 'name -> title': 'conflict' } as const;
 const shown = ({ name, title }: JsonObject) => name ?? title;
 
 const steps = fc.record({
-  action: fc.constantFrom('name', 'title', 'title', 'other', 'settle', 'pull', 'pull', 'pull', 'compact'),
+  action: fc.constantFrom('name', 'title', 'title', 'other', 'rewrite', 'settle', 'pull', 'pull', 'pull', 'compact'),
   isOfPouch: fc.constantFrom(false, false, true),
   node: fc.nat(2),
   /** A side to edit, or a node to pull from. */
@@ -34,11 +34,11 @@ it('no old value hides one that its writer has not seen', { timeout: sizeOfRun(6
         const [side, parent] = [writer.sides[other % writer.live.length]!, writer.live[other % writer.live.length]!];
         const { name: _, ...withoutName } = side;
         if (action === 'name' || action === 'title') {
-          // The title behind an old name is part of that side too.
-          for (const replaced of [side.name, side.title]) current.delete(replaced);
+          current.delete(shown(side));
           current.add(`text ${at}`);
           writer.put({ ...(action === 'name' ? side : withoutName), [action]: `text ${at}` }, [parent]);
         } else if (action === 'other') writer.put({ ...side, [`field ${at}`]: 1 }, [parent]);
+        else if (action === 'rewrite') writer.put({ ...withoutName, title: shown(side) }, [parent]);
         else if (action === 'settle' && !isOfPouch) {
           for (const each of node.sides) if (shown(each) !== shown(side)) current.delete(shown(each));
           node.put(side, node.live);

@@ -6,6 +6,7 @@
  *                  └── {title: milk, name: oat}     Ben's old app. The upgrade would show the merge as oat, so `name` is contested
  */
 
+import type { DigestFunction } from '../graph/revision.ts';
 import { findUnseenFieldWrites } from './field-merge.ts';
 import { type DeclaredMove, type FieldRules, listDeclaredMoves } from './field-rules.ts';
 import {
@@ -19,7 +20,14 @@ import {
   versionedFieldNamesOf,
   versionedSubfieldOf,
 } from './field-versions.ts';
-import { asMovedWrite, fieldAt, reachablePathOf, type VectorChange, withChangedVectors } from './renamed-fields.ts';
+import {
+  asMovedWrite,
+  fieldAt,
+  findLinkedFields,
+  reachablePathOf,
+  type VectorChange,
+  withChangedVectors,
+} from './renamed-fields.ts';
 
 type Path = readonly string[];
 
@@ -82,12 +90,25 @@ function missingRemovalsOf(side: VersionedField, move: MovedPaths, sides: readon
     const rival = sides.find((other) => isRival(fieldAt(other, from), own) && hiddenBy(other).some(isMissing));
     if (rival === undefined) return [];
     const { to, write } = hiddenBy(rival).find(isMissing)!;
-    const add = (vector: FieldVersionVector) => ({
-      ...vector,
-      heads: [...new Set([...vector.heads, asUntimed(write)])],
-    });
     // The new name loses its time too. The write may only have rewritten the shape, and an upgrade moves the old value there.
-    return [reachablePathOf(side, from), to].map((path) => [path, add] as const);
+    const unseen = findUnseenFieldWrites([fieldAt(rival, to)], fieldAt(side, to))!;
+    return [
+      ...[reachablePathOf(side, from), to].map((path) => [path, withUntimed([write])] as const),
+      ...untimedMembersOf(unseen, to),
+    ];
+  });
+}
+
+const withUntimed = (writes: readonly FieldWriteId[]) => (vector: FieldVersionVector) => ({
+  ...vector,
+  heads: [...new Set([...vector.heads, ...writes.map(asUntimed)])],
+});
+
+/** Two objects are joined field by field, so `latest` would still decide inside one that has no time. */
+function untimedMembersOf({ members = {} }: FieldVersionVector, path: Path): VectorChange[] {
+  return Object.entries(members).flatMap(([name, member]) => {
+    const [inner, writes] = [[...path, name], member.heads.filter((head) => !isUpgradeWrite(head))];
+    return [[inner, withUntimed(writes)] as const, ...untimedMembersOf(member, inner)];
   });
 }
 
@@ -139,4 +160,30 @@ export function withRemovalsAsMoves(sides: readonly VersionedField[], rules: Fie
 
 export function revisionsThatWrote(paths: readonly Path[], side: VersionedField): ReadonlySet<FieldWriteId> {
   return new Set(paths.flatMap((path) => listVersionVectorWriteIds(fieldAt(side, path).vector).map(asUntimed)));
+}
+
+/**
+ * Takes the time from an edit that puts the old shape back, as a restore does, where only a rule tells of the move. Such an edit has
+ * chosen no value, so `latest` must not prefer it to a concurrent one.
+ */
+export function withUntimedRestores(
+  parent: VersionedField,
+  edit: VersionedField,
+  { digest, rules }: { readonly digest: DigestFunction; readonly rules?: FieldRules | undefined },
+): VersionedField {
+  const isOnlyIn = (own: VersionedField, other: VersionedField) => (path: Path) =>
+    fieldAt(own, path).value !== undefined && fieldAt(other, path).value === undefined;
+  const restored = listMovedPaths(listDeclaredMoves(rules), [edit]).flatMap(({ from, to }) => {
+    const [added, removed] = [from.filter(isOnlyIn(edit, parent)), to.filter(isOnlyIn(parent, edit))];
+    return added.length > 0 && removed.length > 0 ? [...added, ...removed] : [];
+  });
+  if (restored.length === 0) return edit;
+  // Between the names of a linked rename, an old app's other value keeps its time (renamed-fields.ts).
+  const timed = findLinkedFields(edit, digest).flatMap(({ from, isTimed, to }) => (isTimed ? [from[0], to] : []));
+  const untimed = (vector: FieldVersionVector) => withUntimed(vector.heads)(vector);
+  const paths = restored.filter(([name]) => !timed.includes(name));
+  return withChangedVectors(
+    edit,
+    paths.map((path) => [reachablePathOf(edit, path), untimed]),
+  );
 }

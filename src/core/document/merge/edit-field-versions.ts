@@ -7,6 +7,7 @@ import { assert } from '../../errors/errors.ts';
 import type { DigestFunction, RevisionId } from '../graph/revision.ts';
 import type { FieldPathAndValue } from '../json/field-paths.ts';
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
+import { withUntimedRestores } from './declared-moves.ts';
 import { fieldValueComparisonKey, survivingFieldValues } from './field-merge.ts';
 import {
   buildObjectVersionVector,
@@ -147,7 +148,7 @@ export function computeEditFieldVersions(
   const edit = { ...treeParent, value, vector: withWrites({ ...treeParent, value, vector }, writes) };
   const linked = upgraded
     ? withMovesOfUpgrade(treeParent, edit, links, digest)
-    : withRemovalsOfOldFields(parents, edit, links, context);
+    : withUntimedRestores(treeParent, withRemovalsOfOldFields(parents, edit, links, context), author);
   return { ...linked.vector, origin };
 }
 

@@ -34,7 +34,12 @@ import {
   type MultiParentRevision,
   type ResolvableLeaf,
 } from './conflict-resolution.ts';
-import { withoutRemovalsOfRivals } from './contested-moves.ts';
+import {
+  hasContestedMoveOf,
+  listHiddenNewFields,
+  withOwnNewFields,
+  withoutRemovalsOfRivals,
+} from './contested-moves.ts';
 import { withFewHeads } from './crowded-heads.ts';
 import { withMissingRemovals, withRemovalsAsMoves } from './declared-moves.ts';
 import { encodeTombstoneVersions, wasWrittenAnew, withCounts } from './deleted-counts.ts';
@@ -133,10 +138,12 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   if (hasEditAgainstUpgrade(withRemovalsAsMoves(whole, history.rules))) return () => ({ kind: 'kept' });
   const withRemovals = withMissingRemovals(whole, history.rules);
   const addsRemovals = withRemovals !== whole;
-  // A text is merged apart from the fields, so no removal could contest it. A vector without a removal stays the same object.
-  const movesText = () =>
-    withRemovals.some(({ vector }, at) => vector.members?.text !== sides[at]!.vector.members?.text);
-  if (addsRemovals && (input.isOfDevice || (text && movesText()))) return () => ({ kind: 'kept' });
+  if (addsRemovals && input.isOfDevice) return () => ({ kind: 'kept' });
+  // A merge by words would take a move for the deletion of each word. As a field, one text survives whole, but `latest` would drop a second.
+  if (text && hasContestedMoveOf('text', withRemovals)) {
+    const isOneText = new Set(chosenBodies.flatMap((body) => body.text ?? [])).size < 2;
+    return isOneText && !addsRemovals ? planLeafMerge({ ...input, rule: 'merge' }) : () => ({ kind: 'kept' });
+  }
   const texts = text && planTextFieldMerge(text, sides, chosenBodies, history);
   const dropped = [
     ...tombstones.flatMap(({ vector }) => vector.dropped ?? []),
@@ -155,8 +162,8 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
       !descendsFromTextMerge(history.graph, chosen[at]!.revision);
     const compared = sides.map((side, at) => ({ ...side, vector: withRemovals[at]!.vector }));
     const goals = goalsOf(sides, fields, { compared, dropped, history, takesFirstText });
-    // Once the old app's side has taken the new value, only the stored removal keeps the sides apart.
-    if (addsRemovals && !goals.every(({ recordsAllWrites }) => recordsAllWrites)) return { kind: 'kept' };
+    // A removal that the merge has added must be stored with it, or another replica would join the sides.
+    if (!goals || (addsRemovals && !goals.every(({ recordsAllWrites }) => recordsAllWrites))) return { kind: 'kept' };
     // By contents alone, one pair of sides may say that a field was added, and another that it was removed. Replicas that can compare
     // different pairs would undo each other's changes for ever. A merge that leaves fewer sides cannot repeat.
     const isInDoubt = sides.length < live.length && !sides.some(({ stored }) => stored);
@@ -282,16 +289,29 @@ interface GoalOptions {
   readonly takesFirstText: (at: number) => boolean;
 }
 
-/** @param texts the fields that hold the text of each side, if the rule merges them */
+/**
+ * Undefined when the sides have to stay as they are.
+ * @param texts the fields that hold the text of each side, if the rule merges them
+ */
 function goalsOf(
   sides: readonly Side[],
   texts: readonly JsonObject[],
   { compared, dropped, history: { digest, rules }, takesFirstText }: GoalOptions,
-): readonly Goal[] {
+): readonly Goal[] | undefined {
   const ownTexts = sides.map((_, at) => canonicalStoredJson(texts[at] ?? {}));
   const [scope, times] = [documentRuleScope(rules), joinWriteTimes(sides.map(({ vector }) => vector))];
   const options = { dropped, scope, times, sidesMax: updatedSidesMax };
-  const joined = withoutRemovalsOfRivals(mergeDocumentsByField(compared, ownTexts, options), { digest, rules });
+  const merged = mergeDocumentsByField(compared, ownTexts, options);
+  const hidden = listHiddenNewFields(merged, rules);
+  // A text is merged apart from the fields, so no side could keep its own.
+  if (texts.length > 0 && hidden.flat().some(([name]) => name === 'text')) return undefined;
+  const mergeOwn = ({ indexes }: MergedConflictSide) =>
+    mergeDocumentsByField(
+      indexes.map((at) => compared[at]!),
+      [],
+      options,
+    );
+  const joined = withoutRemovalsOfRivals(withOwnNewFields(merged, hidden, mergeOwn), { digest, rules });
   const talliesOf = (field: Pick<Side, 'vector'>) => (scope.hasTallies ? formatTallies(field.vector) : '');
   const stubs = latestStubsOf(sides);
   // Borrowed field versions do not tell of their side's text.

@@ -44,7 +44,7 @@ export function fieldVersionsForLocalEdit(
 ): string | undefined {
   const { graph, rules } = history;
   const moved = claim?.moved ?? given.moved;
-  const author = moved ? { ...given, moved, rules } : given;
+  const author = { ...given, moved, rules };
   const { deleted, parents: ids } = revisionGraphNodeOf(graph, revision);
   if (ids.length === 0) {
     const content = deleted ? undefined : history.contentOf(revision);

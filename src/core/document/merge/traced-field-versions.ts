@@ -149,7 +149,7 @@ export function deriveFieldVersionsFromAncestors(
   revision: RevisionId,
   runs?: FieldWriteIdAllocator,
 ): RevisionWithFieldVersions | undefined {
-  const { digest, graph } = history;
+  const { digest, graph, rules } = history;
   const [start, ...later] = pathToAncestorWithFieldVersions(history, revision).toReversed();
   let versioned = start && asStored(history, start);
   let forks: ReadonlySet<RevisionId> | undefined;
@@ -164,7 +164,7 @@ export function deriveFieldVersionsFromAncestors(
     const [, ...sides] = revisionGraphNodeOf(graph, each).parents;
     const merged = sides.map((side) => asStored(history, side));
     if (merged.includes(undefined)) return undefined;
-    versioned = deriveFromParents([versioned, ...merged], [each, own], { digest, runs });
+    versioned = deriveFromParents([versioned, ...merged], [each, own], { digest, rules, runs });
   }
   return versioned;
 }

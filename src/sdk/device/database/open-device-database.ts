@@ -1,8 +1,9 @@
 /** The state behind each database that an app opens on a browser device: the user's replica, its sync and status. */
 
+import { listDeclaredMoves } from '../../../core/document/merge/field-rules.ts';
 import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
 import { invalidCallError, NoAnswerError, RequestError } from '../../client/client-errors.ts';
-import { requireMoveRules } from '../../client/documents/move-rules.ts';
+import { foundMoveRulesOf, requireMoveRules } from '../../client/documents/move-rules.ts';
 import { type FoundMove, findMovedFields } from '../../client/documents/moved-fields.ts';
 import { SideReads } from '../../client/documents/removal.ts';
 import { definitionOf, runUpgrade, unstableUpgradeError } from '../../client/documents/upgrade-function.ts';
@@ -348,7 +349,11 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
 
   #syncedSelectorText(selector: object | undefined): string {
     const text = JSON.stringify(selector) ?? '';
-    return this.#options.upgrade ? selectorTextWithMissingFields(text) : text;
+    const { upgrade } = this.#options;
+    if (!upgrade || !text) return text;
+    const fields = definitionOf(this.#components.app, this.givenName)?.fields;
+    const rules = { ...foundMoveRulesOf({ upgrade: upgrade as never }), ...fields };
+    return selectorTextWithMissingFields(text, listDeclaredMoves(rules));
   }
 
   /** Syncs the documents of further selectors too. Any tab may be the one that syncs, so all learn of them. */

@@ -24,16 +24,22 @@ const { selector } = fc.letrec<{ selector: object; list: object[] }>((tie) => ({
   ),
 }));
 const inner = fc.record({ d: value, e: value }, { requiredKeys: [] });
-const document = fc.record({ a: value, b: value, c: inner }, { requiredKeys: [] });
+const document = fc.record({ a: value, b: value, c: inner, old: inner }, { requiredKeys: [] });
+const moves = [
+  { from: ['old', 'd'], to: ['a'] },
+  { from: ['old', '*'], to: ['c', '*'] },
+];
 
-it('syncs each document that matches once it has got further fields, with a bounded number of further tests', () => {
+it('syncs each document that matches once it has got further fields or moved values, with a bounded number of further tests', () => {
   const property = fc.property(selector, fc.array(fc.tuple(document, document), { minLength: 20 }), (given, pairs) => {
     const text = JSON.stringify(given);
-    const widened = selectorTextWithMissingFields(text);
+    const widened = selectorTextWithMissingFields(text, moves);
     expect(widened.split('$exists').length - text.split('$exists').length).toBeLessThanOrEqual(200);
     const [isShown, isSynced] = [compileDeviceSelector(given), compileDeviceSelector(JSON.parse(widened))];
     for (const [stored, more] of pairs) {
-      const upgraded = { ...more, ...stored, ...(stored.c && { c: { ...more.c, ...stored.c } }) };
+      const { old } = stored;
+      const moved = old && { ...('d' in old && { a: old.d }), c: { ...stored.c, ...old } };
+      const upgraded = { ...more, ...stored, ...(stored.c && { c: { ...more.c, ...stored.c } }), ...moved };
       if (isShown(upgraded)) expect(isSynced(stored), JSON.stringify(stored)).toBe(true);
     }
   });

@@ -2,13 +2,16 @@
  * Widens the selector that a device syncs for a database with the option `upgrade`, for open-device-database.ts.
  *
  * A node matches the stored document, and a view matches the upgraded one. So each condition also lets through the documents that
- * lack its field: `{"archived":false}` becomes `{"archived":{"$or":[{"$eq":false},{"$exists":false}]}}`.
+ * lack its field: `{"archived":false}` becomes `{"archived":{"$or":[{"$eq":false},{"$exists":false}]}}`. It also lets through those
+ * that have an old field which the upgrade moves there, because that value hides the stored one.
  *
  * A value that is stored has to match as it is. `upgrade` is any function, so only a sync of all documents could tell which other
  * values it turns into matching ones. A device that happens to have such a document tells the app.
  */
 
+import { formatFieldPath, splitFieldPath } from '../../../core/document/json/field-paths.ts';
 import { isJsonObject, isJsonPrimitive } from '../../../core/document/json/json-values.ts';
+import type { DeclaredMove } from '../../../core/document/merge/field-rules.ts';
 import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
 import { deviceEntryLiveLeaves } from '../core/document-entry.ts';
 import type { DeviceSyncContext } from '../sync/sync-link.ts';
@@ -22,11 +25,10 @@ const addedTestsMax = 200;
 /** As on a node that has the default limit. */
 const conditionsMax = 10_000;
 
-/** Takes and gives JSON, or `''` for all documents. An invalid selector stays invalid, so that the node refuses it. */
-export function selectorTextWithMissingFields(text: string): string {
-  if (!text) return text;
+/** Takes JSON, and gives JSON or `''` for all documents. An invalid selector stays invalid, so that the node refuses it. */
+export function selectorTextWithMissingFields(text: string, moves: readonly DeclaredMove[]): string {
   const given = JSON.parse(text);
-  const { condition } = widen(given, { isInField: false, negated: false });
+  const { condition } = widen(given, { isInField: false, moves, negated: false });
   const outgrowsLimit = countConditions(condition) > conditionsMax && countConditions(given) <= conditionsMax;
   return outgrowsLimit ? '' : JSON.stringify(condition);
 }
@@ -63,6 +65,7 @@ export async function checkSelectorAgainstReplica(
 /** As in conditions.ts, a negation is carried down to the operators. */
 interface WideningContext {
   readonly isInField: boolean;
+  readonly moves: readonly DeclaredMove[];
   readonly negated: boolean;
 }
 
@@ -87,7 +90,11 @@ function widenEntry(name: string, argument: unknown, context: WideningContext): 
   if (!context.isInField && name.startsWith('_')) return unchanged(given);
   if (!name.startsWith('$')) {
     const { added, condition, tests } = widen(argument, { ...context, isInField: true });
-    return { added, condition: { [name]: condition }, tests: tests.map((test) => ({ [name]: test })) };
+    const own = { added, condition: { [name]: condition }, tests: tests.map((test) => ({ [name]: test })) };
+    const ofOldFields = context.isInField ? [] : testsForOldFields(splitFieldPath(name)[0]!, context.moves);
+    if (ofOldFields.length === 0) return own;
+    const all = orMissing(own.condition, context, ofOldFields);
+    return { added: own.added + all.added, condition: all.condition, tests: [...own.tests, ...all.tests] };
   }
   if (!['$and', '$or', '$nor', '$not'].includes(name)) return orMissing(given, context);
   const inner = name === '$not' || name === '$nor' ? { ...context, negated: !context.negated } : context;
@@ -99,6 +106,15 @@ function widenEntry(name: string, argument: unknown, context: WideningContext): 
   if (!Array.isArray(argument)) return unchanged(given);
   const parts = argument.map((each) => widen(each, inner));
   return join(name, parts, given, context);
+}
+
+/** A selector has no `*`, so the object before it stands for the old fields inside. */
+function testsForOldFields(name: string, moves: readonly DeclaredMove[]): object[] {
+  const paths = moves.flatMap(({ from, to }) => {
+    const known = from.includes('*') ? from.slice(0, from.indexOf('*')) : from;
+    return to[0] === name && known.length > 0 ? formatFieldPath(known) : [];
+  });
+  return Array.from(new Set(paths), (path) => ({ [path]: { $exists: true } }));
 }
 
 /**

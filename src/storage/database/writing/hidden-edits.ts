@@ -11,7 +11,7 @@ import { failure, type TercetError } from '../../../core/errors/errors.ts';
 import type { DocumentEdit } from '../model.ts';
 import type { DocumentHead } from '../storage/records.ts';
 import { readRevisionBodyInBatch } from './edited-revision.ts';
-import type { WriteBatch } from './write-batch.ts';
+import { isDesignDocId, type WriteBatch } from './write-batch.ts';
 import { writeCostWeights } from './write-batch-cost.ts';
 
 const decoder = new TextDecoder();
@@ -19,12 +19,12 @@ const namingTheApp = 'name your app by the option `app` or the parameter `tercet
 
 export function checkHiddenEdit(
   batch: WriteBatch,
-  { base, body, deleted, isOutsideApp, sides }: DocumentEdit,
+  { base, body, deleted, id, isOutsideApp, sides }: DocumentEdit,
   head: DocumentHead | undefined,
 ): TercetError | undefined {
   if (!isOutsideApp || !batch.fieldRules || deleted || !head || !base) return undefined;
   const rules = listDeclaredMoves(batch.fieldRules);
-  if (rules.length === 0) return undefined;
+  if (rules.length === 0 || isDesignDocId(id)) return undefined;
   const textOf = (bytes: Uint8Array) => {
     batch.spend(bytes.length * writeCostWeights.versionedTextByte);
     return decoder.decode(bytes);
