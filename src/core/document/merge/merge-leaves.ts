@@ -34,12 +34,7 @@ import {
   type MultiParentRevision,
   type ResolvableLeaf,
 } from './conflict-resolution.ts';
-import {
-  hasContestedMoveOf,
-  listHiddenNewFields,
-  withOwnNewFields,
-  withoutRemovalsOfRivals,
-} from './contested-moves.ts';
+import { withoutRemovalsOfRivals } from './contested-moves.ts';
 import { withFewHeads } from './crowded-heads.ts';
 import { withMissingRemovals, withRemovalsAsMoves } from './declared-moves.ts';
 import { encodeTombstoneVersions, wasWrittenAnew, withCounts } from './deleted-counts.ts';
@@ -62,6 +57,7 @@ import {
   type RevisionBodyAndAttachments,
   type VersionedField,
 } from './field-versions.ts';
+import { listHiddenNewFields, withOwnNewFields } from './hidden-new-fields.ts';
 import { findOutdatedMoves } from './renamed-fields.ts';
 import { ruledMergeSides } from './ruled-revisions.ts';
 import { formatTallies } from './tallied-fields.ts';
@@ -73,7 +69,7 @@ import {
   readStoredFieldVersions,
   withInitialFieldVersions,
 } from './traced-field-versions.ts';
-import { hasEditAgainstUpgrade } from './upgrade-writes.ts';
+import { hasContestedMoveOf, hasEditAgainstUpgrade } from './upgrade-writes.ts';
 import { joinWriteTimes, withWriteTimes } from './write-times.ts';
 import { supersededDefaultsAmong } from './yielding-roots.ts';
 

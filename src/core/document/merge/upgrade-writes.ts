@@ -106,3 +106,10 @@ function isEditAgainst(change: VersionedField, edit: VersionedField): boolean {
   const isOldShape = !edit.vector.past.some(isUpgradeWrite);
   return isOldShape && fieldValueComparisonKey(change.value) !== fieldValueComparisonKey(edit.value);
 }
+
+/** Whether one side has moved a field away, and another still has it and has not seen that move. */
+export function hasContestedMoveOf(name: string, sides: readonly VersionedField[]): boolean {
+  const fields = sides.map((side) => versionedSubfieldOf(side, name));
+  const moves = fields.filter(({ value, vector }) => value === undefined && vector.heads.some(isUpgradeWrite));
+  return moves.some((move) => fields.some((own) => own.value !== undefined && findUnseenFieldWrites([own], move)));
+}

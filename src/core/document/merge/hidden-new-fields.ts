@@ -1,0 +1,62 @@
+/**
+ * Leaves a side whose old field is contested its own value of the new one, for merge-leaves.ts.
+ *
+ *     {title: milk} ── {title: soy}
+ *                  └── {title: milk, name: oat}     stays so, and does not take soy
+ *
+ * The upgrade shows that side as oat. With soy behind it, any later write of the title there, such as a script's rewrite of the shape,
+ * would replace a value that the side has never shown, and end the conflict.
+ */
+
+import { canonicalStoredJson } from '../json/canonical-json.ts';
+import { buildDocumentFromFieldPaths } from '../json/field-paths.ts';
+import { isJsonObject, type JsonObject } from '../json/json-values.ts';
+import { listMovedPaths } from './declared-moves.ts';
+import { type FieldRules, listDeclaredMoves } from './field-rules.ts';
+import type { VersionedField } from './field-versions.ts';
+import { fieldAt, reachablePathOf, type VectorChange, withChangedVectors } from './renamed-fields.ts';
+
+type Path = readonly string[];
+type MergedSide = Pick<VersionedField, 'value' | 'vector'>;
+
+const asField = ({ value, vector }: MergedSide) => ({ value, vector, descendsFrom: () => false });
+const textAt = (side: VersionedField, path: Path) => canonicalStoredJson([fieldAt(side, path).value ?? null]);
+
+/** For each side, the new fields that its old value hides and that a rival shows. So the side loses nothing without them. */
+export function listHiddenNewFields(
+  merged: readonly MergedSide[],
+  rules: FieldRules | undefined,
+): readonly (readonly Path[])[] {
+  const sides = merged.map(asField);
+  const moves = merged.length < 2 ? [] : listMovedPaths(listDeclaredMoves(rules), sides);
+  return sides.map((side) =>
+    moves.flatMap(({ from, to }) => {
+      const held = from.filter((path) => fieldAt(side, path).value !== undefined);
+      const rivals = sides.filter((other) => held.some((path) => fieldAt(other, path).value === undefined));
+      return to.filter((path) => rivals.some((rival) => textAt(rival, path) === textAt(side, path)));
+    }),
+  );
+}
+
+/** @param mergeOwn merges only the revisions that go into a side. A side must not fall behind any of those */
+export function withOwnNewFields<Side extends MergedSide>(
+  merged: readonly Side[],
+  hidden: readonly (readonly Path[])[],
+  mergeOwn: (side: Side) => readonly MergedSide[],
+): readonly Side[] {
+  return merged.map((side, at) => {
+    const [own, ...others] = hidden[at]!.length > 0 ? mergeOwn(side).map(asField) : [];
+    if (own === undefined || others.length > 0) return side;
+    const fields = hidden[at]!.map((to) => reachablePathOf(own, to)).map((path) => [path, fieldAt(own, path)] as const);
+    const values = fields.map(([path, { value }]) => [path, value] as const);
+    const changes = fields.map(([path, { vector }]): VectorChange => [path, () => vector]);
+    const { vector } = withChangedVectors(asField(side), changes);
+    return { ...side, value: withoutUndefined(buildDocumentFromFieldPaths(values, side.value as JsonObject)), vector };
+  });
+}
+
+function withoutUndefined(value: unknown): unknown {
+  if (!isJsonObject(value)) return value;
+  const defined = Object.entries(value).filter(([, inner]) => inner !== undefined);
+  return Object.fromEntries(defined.map(([name, inner]) => [name, withoutUndefined(inner)]));
+}
