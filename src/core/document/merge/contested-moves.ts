@@ -11,7 +11,13 @@
 import type { DigestFunction } from '../graph/revision.ts';
 import { asUntimed, listMovedPaths, revisionsThatWrote } from './declared-moves.ts';
 import { type FieldRules, listDeclaredMoves } from './field-rules.ts';
-import type { FieldVersionVector, FieldWriteId, VersionedField } from './field-versions.ts';
+import {
+  type FieldVersionVector,
+  type FieldWriteId,
+  type VersionedField,
+  versionedFieldNamesOf,
+  versionedSubfieldOf,
+} from './field-versions.ts';
 import { fieldAt, findLinkedFields, reachablePathOf, type VectorChange, withChangedVectors } from './renamed-fields.ts';
 
 type MergedSide = Pick<VersionedField, 'value' | 'vector'>;
@@ -29,11 +35,15 @@ export function withoutRemovalsOfRivals<Side extends MergedSide>(
   ];
   const changes = sides.map((): VectorChange[] => []);
   for (const { from, to } of moves) {
-    const known = sides.map((side) => revisionsThatWrote(to, side));
-    const all = new Set(known.flatMap((each) => [...each]));
+    const foreign = sides.map(() => new Set<FieldWriteId>());
+    for (const path of to)
+      noteForeignWrites(
+        sides.map((side) => fieldAt(side, path)),
+        foreign,
+      );
     for (const [at, side] of sides.entries()) {
-      if (known[at]!.size === all.size) continue;
-      const isOwn = (write: FieldWriteId) => !all.has(asUntimed(write)) || known[at]!.has(asUntimed(write));
+      if (foreign[at]!.size === 0) continue;
+      const isOwn = (write: FieldWriteId) => !foreign[at]!.has(asUntimed(write));
       const own = ({ heads, past, ...vector }: FieldVersionVector) => ({
         ...vector,
         heads: heads.filter(isOwn),
@@ -44,4 +54,16 @@ export function withoutRemovalsOfRivals<Side extends MergedSide>(
     }
   }
   return merged.map((side, at) => ({ ...side, vector: withChangedVectors(sides[at]!, changes[at]!).vector }));
+}
+
+/** Notes for each side the writes of a field that only others know. Sides share the vector of an object, so its fields count too. */
+function noteForeignWrites(fields: readonly VersionedField[], foreign: readonly Set<FieldWriteId>[]): void {
+  const known = fields.map((field) => revisionsThatWrote([[]], field));
+  for (const write of new Set(known.flatMap((each) => [...each])))
+    for (const [at, own] of known.entries()) if (!own.has(write)) foreign[at]!.add(write);
+  for (const name of versionedFieldNamesOf(fields))
+    noteForeignWrites(
+      fields.map((field) => versionedSubfieldOf(field, name)),
+      foreign,
+    );
 }

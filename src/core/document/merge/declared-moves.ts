@@ -49,6 +49,9 @@ export function pairsItsWildcards({ from, to }: DeclaredMove): boolean {
   return wildcardsOf(from).length === wildcardsOf(to).length && `${from}` !== `${to}`;
 }
 
+/** A rule such as `* -> votes` cannot tell its old fields from fields of the new shape. */
+export const matchesNewShapeToo = (move: DeclaredMove) => move.from.at(-1) === '*' && !pairsItsWildcards(move);
+
 export function listMovedPaths(moves: readonly DeclaredMove[], sides: readonly VersionedField[]): MovedPaths[] {
   return moves.flatMap(({ from, to }) => {
     const [own, others, paths] = [wildcardsOf(from), wildcardsOf(to), pathsMatching(from, sides)];
@@ -81,7 +84,8 @@ function missingRemovalsOf(side: VersionedField, move: MovedPaths, sides: readon
   const unseenBy = new Map<VersionedField, readonly HiddenWrite[]>();
   const hiddenBy = (rival: VersionedField) =>
     unseenBy.get(rival) ?? unseenBy.set(rival, unseenWritesAt(move.to, [side, rival], sides)).get(rival)!;
-  return move.from.flatMap((from) => {
+  const contested = new Map<HiddenWrite, VersionedField>();
+  const removals = move.from.flatMap((from) => {
     const own = fieldAt(side, from);
     // A side that has both names hides the new one itself, or uses both.
     if ((own.value ?? null) !== null) return [];
@@ -89,14 +93,16 @@ function missingRemovalsOf(side: VersionedField, move: MovedPaths, sides: readon
     const isMissing = ({ write }: HiddenWrite) => !recorded.has(asUntimed(write));
     const rival = sides.find((other) => isRival(fieldAt(other, from), own) && hiddenBy(other).some(isMissing));
     if (rival === undefined) return [];
-    const { to, write } = hiddenBy(rival).find(isMissing)!;
-    // The new name loses its time too. The write may only have rewritten the shape, and an upgrade moves the old value there.
-    const unseen = findUnseenFieldWrites([fieldAt(rival, to)], fieldAt(side, to))!;
-    return [
-      ...[reachablePathOf(side, from), to].map((path) => [path, withUntimed([write])] as const),
-      ...untimedMembersOf(unseen, to),
-    ];
+    const hidden = hiddenBy(rival).find(isMissing)!;
+    contested.set(hidden, rival);
+    return [[reachablePathOf(side, from), withUntimed([hidden.write])] as const];
   });
+  // The new name loses its time too. The write may only have rewritten the shape, and an upgrade moves the old value there.
+  const untimed = [...contested].flatMap(([{ to, write }, rival]) => [
+    [to, withUntimed([write])] as const,
+    ...untimedMembersOf(findUnseenFieldWrites([fieldAt(rival, to)], fieldAt(side, to))!, to),
+  ]);
+  return [...removals, ...untimed];
 }
 
 const withUntimed = (writes: readonly FieldWriteId[]) => (vector: FieldVersionVector) => ({
@@ -130,15 +136,21 @@ function unseenWritesAt(
   [side, rival]: readonly [VersionedField, VersionedField],
   sides: readonly VersionedField[],
 ): HiddenWrite[] {
-  const all = targets.flatMap((to) => {
-    const written = { value: undefined, vector: { heads: fieldAt(side, to).vector.heads, past: [] } };
-    const unseen = findUnseenFieldWrites([fieldAt(rival, to)], written)?.heads;
-    if (unseen === undefined) return [];
-    const isReplaced = createSeenWritePredicate(sides.flatMap((each) => fieldAt(each, to).vector.past));
-    const isUnseen = createSeenWritePredicate(unseen);
-    const heads = written.vector.heads.filter((head) => isUnseen(head) && !isUpgradeWrite(head) && !isReplaced(head));
-    return heads.map((write) => [asUntimed(write), { to, write }] as const);
-  });
+  const unseenIn = (path: Path): FieldWriteId[] => {
+    const own = fieldAt(side, path);
+    const written = { value: undefined, vector: { heads: own.vector.heads, past: [] } };
+    const isUnseen = createSeenWritePredicate(findUnseenFieldWrites([fieldAt(rival, path)], written)?.heads ?? []);
+    const isReplaced = createSeenWritePredicate(sides.flatMap((each) => fieldAt(each, path).vector.past));
+    const writes = own.vector.heads.filter((head) => isUnseen(head) && !isUpgradeWrite(head) && !isReplaced(head));
+    if (writes.length > 0) return writes;
+    // The sides of a conflict share the vector of an object, also where a field inside it is contested. One such write keeps
+    // them apart, and each further one would cost another merge.
+    return [...versionedFieldNamesOf([own])]
+      .sort()
+      .flatMap((name) => unseenIn([...path, name]))
+      .slice(0, 1);
+  };
+  const all = targets.flatMap((to) => unseenIn(to).map((write) => [asUntimed(write), { to, write }] as const));
   return [...new Map(all).values()];
 }
 
@@ -173,7 +185,8 @@ export function withUntimedRestores(
 ): VersionedField {
   const isOnlyIn = (own: VersionedField, other: VersionedField) => (path: Path) =>
     fieldAt(own, path).value !== undefined && fieldAt(other, path).value === undefined;
-  const restored = listMovedPaths(listDeclaredMoves(rules), [edit]).flatMap(({ from, to }) => {
+  const moves = listDeclaredMoves(rules).filter((move) => !matchesNewShapeToo(move));
+  const restored = listMovedPaths(moves, [edit]).flatMap(({ from, to }) => {
     const [added, removed] = [from.filter(isOnlyIn(edit, parent)), to.filter(isOnlyIn(parent, edit))];
     return added.length > 0 && removed.length > 0 ? [...added, ...removed] : [];
   });

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { listDeclaredMoves } from '../../../core/document/merge/field-rules.ts';
 import { compileDeviceSelector } from './compiled-query.ts';
 import { selectorTextWithMissingFields } from './synced-selector.ts';
 
@@ -44,4 +45,15 @@ it('syncs each document that matches once it has got further fields or moved val
     }
   });
   fc.assert(property, { numRuns: 300 });
+});
+
+it.each<[string, string, object, boolean]>([
+  ['p.*.name -> p.*.title', 'p.anna.title', { p: { anna: { name: 1, title: 0 } } }, true],
+  ['p.*.name -> p.*.title', 'p.anna.title', { p: { anna: { title: 0 }, ben: { name: 1 } } }, false],
+  ['p.*.name -> p.*.title', 'p.anna.role', { p: { anna: { name: 1, role: 0 } } }, false],
+  ['*.name -> *.title', 'anna.title', { anna: { name: 1, title: 0 } }, true],
+  ['$old -> title', 'title', { $old: 1, title: 0 }, true],
+])('under %s, a selector for %s syncs %j: %s', (rule, path, stored, isSynced) => {
+  const widened = selectorTextWithMissingFields(JSON.stringify({ [path]: 1 }), listDeclaredMoves({ [rule]: 1 }));
+  expect(compileDeviceSelector(JSON.parse(widened))(stored as never)).toBe(isSynced);
 });

@@ -11,6 +11,7 @@
 
 import { formatFieldPath, splitFieldPath } from '../../../core/document/json/field-paths.ts';
 import { isJsonObject, isJsonPrimitive } from '../../../core/document/json/json-values.ts';
+import { pairsItsWildcards } from '../../../core/document/merge/declared-moves.ts';
 import type { DeclaredMove } from '../../../core/document/merge/field-rules.ts';
 import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
 import { deviceEntryLiveLeaves } from '../core/document-entry.ts';
@@ -91,7 +92,7 @@ function widenEntry(name: string, argument: unknown, context: WideningContext): 
   if (!name.startsWith('$')) {
     const { added, condition, tests } = widen(argument, { ...context, isInField: true });
     const own = { added, condition: { [name]: condition }, tests: tests.map((test) => ({ [name]: test })) };
-    const ofOldFields = context.isInField ? [] : testsForOldFields(splitFieldPath(name)[0]!, context.moves);
+    const ofOldFields = context.isInField ? [] : testsForOldFields(splitFieldPath(name), context.moves);
     if (ofOldFields.length === 0) return own;
     const all = orMissing(own.condition, context, ofOldFields);
     return { added: own.added + all.added, condition: all.condition, tests: [...own.tests, ...all.tests] };
@@ -108,11 +109,14 @@ function widenEntry(name: string, argument: unknown, context: WideningContext): 
   return join(name, parts, given, context);
 }
 
-/** A selector has no `*`, so the object before it stands for the old fields inside. */
-function testsForOldFields(name: string, moves: readonly DeclaredMove[]): object[] {
-  const paths = moves.flatMap(({ from, to }) => {
+/** A selector has no `*`. Where the selected path does not tell the name, the object before it stands for the old fields inside. */
+function testsForOldFields(selected: readonly string[], moves: readonly DeclaredMove[]): object[] {
+  const paths = moves.flatMap((move) => {
+    if (!move.to.every((name, at) => name === '*' || name === (selected[at] ?? name))) return [];
+    const names = pairsItsWildcards(move) ? selected.filter((_, at) => move.to[at] === '*') : [];
+    const from = move.from.map((name) => (name === '*' ? (names.shift() ?? name) : name));
     const known = from.includes('*') ? from.slice(0, from.indexOf('*')) : from;
-    return to[0] === name && known.length > 0 ? formatFieldPath(known) : [];
+    return known.length > 0 ? formatFieldPath(known).replace(/^\$/, '\\$') : [];
   });
   return Array.from(new Set(paths), (path) => ({ [path]: { $exists: true } }));
 }

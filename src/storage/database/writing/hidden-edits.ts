@@ -4,7 +4,7 @@
  */
 
 import { formatFieldPath } from '../../../core/document/json/field-paths.ts';
-import { pairsItsWildcards } from '../../../core/document/merge/declared-moves.ts';
+import { matchesNewShapeToo } from '../../../core/document/merge/declared-moves.ts';
 import { formatDeclaredMove, listDeclaredMoves } from '../../../core/document/merge/field-rules.ts';
 import { findKeptOldField, type KeptOldField, searchStepsMax } from '../../../core/document/merge/kept-old-fields.ts';
 import { failure, type TercetError } from '../../../core/errors/errors.ts';
@@ -45,8 +45,7 @@ function reasonOf(kept: KeptOldField | 'too many fields'): string {
     return `The rules for moves in \`fields\` match over ${searchStepsMax} names in this document, too many to check that no old field hides this write. If none does, ${namingTheApp}.`;
   const [from, to] = [kept.move.from, kept.move.to].map((path) => JSON.stringify(formatFieldPath(path)));
   const cause = `This write changes ${to} and keeps ${from}, which the app may show in its place (rule ${JSON.stringify(formatDeclaredMove(kept.rule))}).`;
-  // Such a rule also matches fields of the new shape, which nobody should be told to remove.
-  if (kept.rule.from.at(-1) === '*' && !pairsItsWildcards(kept.rule))
-    return `${cause} If the document has no old field, ${namingTheApp}.`;
+  // Nobody should be told to remove a field of the new shape.
+  if (matchesNewShapeToo(kept.rule)) return `${cause} If the document has no old field, ${namingTheApp}.`;
   return `${cause} Write the new shape, without ${from}. If ${from} has to stay, ${namingTheApp}.`;
 }
