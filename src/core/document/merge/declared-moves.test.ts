@@ -114,3 +114,29 @@ it('an old name does not spread to a side whose title is contested inside the ne
   node.resolveConflicts();
   expect(new Set(node.sides.map(shown))).toEqual(new Set(['oat', shown(second!)]));
 });
+
+it('replicas come to rest if one has got a moved counter without its field versions', () => {
+  const rules = { count: 'counter', 'likes -> count': 'conflict' } as const;
+  const [one, other] = [new MergingTestReplica({ rules }), new MergingTestReplica({ rules })];
+  const byPouch = (fields: JsonObject, at: number) => {
+    const pouch = new MergingTestReplica({ keepsFieldVersions: false }).pull(one);
+    pouch.put({ ...pouch.sides[at], ...fields }, [pouch.live[at]!]);
+    one.pull(pouch).resolveConflicts();
+  };
+  one.put({ count: 1 });
+  other.pull(one);
+  one.put({ count: 1, a: 1 });
+  byPouch({}, 0);
+  other.pull(one, false).put({ count: 1, a: 1, likes: 3 });
+  one.put({ count: 1, a: 1, likes: 5 });
+  one.pull(other).resolveConflicts().compact();
+  other.put({ count: 1, a: 1, b: 1, likes: 3 });
+  other.put({ count: 3, a: 1, b: 1 });
+  byPouch(
+    { c: 1 },
+    one.sides.findIndex(({ likes }) => likes === 5),
+  );
+  const mergesAfterRound = () => [one.pull(other), other.pull(one)].map((node) => node.resolveConflicts().merges.size);
+  for (let round = 0; round < 8; round++) mergesAfterRound();
+  expect(mergesAfterRound()).toEqual(mergesAfterRound());
+});

@@ -134,7 +134,9 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   if (hasEditAgainstUpgrade(withRemovalsAsMoves(whole, history.rules))) return () => ({ kind: 'kept' });
   const withRemovals = withMissingRemovals(whole, history.rules);
   const addsRemovals = withRemovals !== whole;
-  if (addsRemovals && input.isOfDevice) return () => ({ kind: 'kept' });
+  // In another origin, a counter is written anew. Replicas that differ in the origin would record such writes in turn, for ever.
+  const changesOrigin = sides.some(({ stored, vector }) => stored && stored.origin !== vector.origin);
+  if (addsRemovals && (input.isOfDevice || changesOrigin)) return () => ({ kind: 'kept' });
   // A merge by words would take a move for the deletion of each word. As a field, one text survives whole, but `latest` would drop a second.
   if (text && hasContestedMoveOf('text', withRemovals)) {
     const isOneText = new Set(chosenBodies.flatMap((body) => body.text ?? [])).size < 2;
@@ -298,7 +300,11 @@ function goalsOf(
   const [scope, times] = [documentRuleScope(rules), joinWriteTimes(sides.map(({ vector }) => vector))];
   const options = { dropped, scope, times, sidesMax: updatedSidesMax };
   const merged = mergeDocumentsByField(compared, ownTexts, options);
-  const hidden = listHiddenNewFields(merged, rules);
+  const withText = ({ indexes, value, vector }: MergedConflictSide) => ({
+    value: { ...(value as JsonObject), ...texts[indexes[0]!] },
+    vector,
+  });
+  const hidden = listHiddenNewFields(merged.map(withText), rules);
   // A text is merged apart from the fields, so no side could keep its own.
   if (texts.length > 0 && hidden.flat().some(([name]) => name === 'text')) return undefined;
   const mergeOwn = ({ indexes }: MergedConflictSide) =>
