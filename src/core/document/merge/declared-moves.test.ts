@@ -101,6 +101,12 @@ it('the side with the old value takes the fields beside the new one', () => {
   expect(new Set(sides)).toEqual(new Set([{ label: { owner: 'anna' }, name: 'oat' }, edits[1]]));
 });
 
+it('the side with a contested old field keeps the other one that the new field is made of', () => {
+  const edits = [{ first: 'Ann', last: 'Lee' }, { full: 'Anna Li' }];
+  const sides = mergedSidesOf(['first -> full', 'last -> full'], { first: 'Anna', last: 'Lee' }, edits);
+  expect(new Set(sides)).toEqual(new Set(edits));
+});
+
 it('an old name does not spread to a side whose title is contested inside the new object', () => {
   const rules = { 'name -> label': 'conflict' } as const;
   const node = new MergingTestReplica({ rules });

@@ -18,50 +18,55 @@ import { fieldAt, type VectorChange, withChangedVectors } from './renamed-fields
 
 type Path = readonly string[];
 type MergedSide = Pick<VersionedField, 'value' | 'vector'>;
+type OwnField = readonly [path: Path, field: VersionedField];
 
 const asField = ({ value, vector }: MergedSide) => ({ value, vector, descendsFrom: () => false });
 const textAt = (side: VersionedField, path: Path) =>
   canonicalStoredJson([fieldAt(side, path).value].filter((value) => value !== undefined));
+const has = (side: VersionedField, path: Path) => fieldAt(side, path).value !== undefined;
+const overlapsOne = (paths: readonly Path[], path: Path) =>
+  paths.some((other) => other.every((name, at) => at >= path.length || name === path[at]));
 
-/** For each side, the new fields that its old value hides. Each stays in a rival that does not hide it. */
-export function listHiddenNewFields(
+/**
+ * For each side, the fields that it keeps as they are: the new ones that its old value hides, if another side shows their merged value.
+ * The other old fields that fill them stay too, because an upgrade can make nothing of a part of the old shape.
+ * @param mergeOwn merges only the revisions that go into a side. The side must not fall behind any of those
+ */
+export function findOwnFields(
   merged: readonly MergedSide[],
   rules: FieldRules | undefined,
-): readonly (readonly Path[])[] {
-  const sides = merged.map(asField);
-  const moves = merged.length < 2 ? [] : listMovedPaths(listDeclaredMoves(rules), sides);
-  const has = (side: VersionedField) => (path: Path) => fieldAt(side, path).value !== undefined;
-  const hidden = sides.map((side) =>
-    moves.flatMap(({ from, to }) => {
-      const isContested = (path: Path) => !sides.every((other) => has(other)(path));
-      return from.filter(has(side)).some(isContested) ? to.filter(has(side)) : [];
-    }),
-  );
-  const keeps = (at: number, path: Path) => !hidden[at]!.some((other) => overlap(other, path));
-  return hidden.map((paths, own) =>
-    paths.filter((path) =>
-      sides.some((rival, at) => keeps(at, path) && textAt(rival, path) === textAt(sides[own]!, path)),
-    ),
-  );
+  mergeOwn: (at: number) => readonly MergedSide[],
+): readonly (readonly OwnField[])[] {
+  const fields = merged.map(asField);
+  const moves = merged.length < 2 ? [] : listMovedPaths(listDeclaredMoves(rules), fields);
+  const sides = fields.map((side, at) => {
+    const isContested = (path: Path) => has(side, path) && !fields.every((other) => has(other, path));
+    const hidden = moves.flatMap(({ from, to }) =>
+      from.some(isContested) ? to.filter((path) => has(side, path)) : [],
+    );
+    const [own, ...others] = hidden.length > 0 ? mergeOwn(at).map(asField) : [];
+    return own && others.length === 0 ? { hidden, own, side } : { hidden: [], own: side, side };
+  });
+  const staysShown = (path: Path, text: string) =>
+    sides.some(
+      ({ hidden, own, side }) =>
+        textAt(side, path) === text && (!overlapsOne(hidden, path) || textAt(own, path) === text),
+    );
+  return sides.map(({ hidden, own, side }) => {
+    const targets = hidden.filter((path) => staysShown(path, textAt(side, path)));
+    const sources = moves.flatMap(({ from, to }) => (to.some((path) => overlapsOne(targets, path)) ? from : []));
+    const isTaken = (path: Path) =>
+      has(own, path) && !has(side, path) && isJsonObject(fieldAt(side, path.slice(0, -1)).value);
+    return [...targets, ...sources.filter(isTaken)].map((path) => [path, fieldAt(own, path)] as const);
+  });
 }
 
-const overlap = (one: Path, other: Path) => one.every((name, at) => at >= other.length || name === other[at]);
-
-/** @param mergeOwn merges only the revisions that go into a side. A side must not fall behind any of those */
-export function withOwnNewFields<Side extends MergedSide>(
-  merged: readonly Side[],
-  hidden: readonly (readonly Path[])[],
-  mergeOwn: (side: Side) => readonly MergedSide[],
-): readonly Side[] {
-  return merged.map((side, at) => {
-    const [own, ...others] = hidden[at]!.length > 0 ? mergeOwn(side).map(asField) : [];
-    if (own === undefined || others.length > 0) return side;
-    const fields = hidden[at]!.map((path) => [path, fieldAt(own, path)] as const);
-    const values = fields.map(([path, { value }]) => [path, value] as const);
-    const changes = fields.map(([path, { vector }]): VectorChange => [path, () => vector]);
-    const { vector } = withChangedVectors(asField(side), changes);
-    return { ...side, value: withoutUndefined(buildDocumentFromFieldPaths(values, side.value as JsonObject)), vector };
-  });
+export function withOwnFields<Side extends MergedSide>(side: Side, fields: readonly OwnField[]): Side {
+  if (fields.length === 0) return side;
+  const values = fields.map(([path, { value }]) => [path, value] as const);
+  const changes = fields.map(([path, { vector }]): VectorChange => [path, () => vector]);
+  const { vector } = withChangedVectors(asField(side), changes);
+  return { ...side, value: withoutUndefined(buildDocumentFromFieldPaths(values, side.value as JsonObject)), vector };
 }
 
 function withoutUndefined(value: unknown): unknown {

@@ -57,7 +57,7 @@ import {
   type RevisionBodyAndAttachments,
   type VersionedField,
 } from './field-versions.ts';
-import { listHiddenNewFields, withOwnNewFields } from './hidden-new-fields.ts';
+import { findOwnFields, withOwnFields } from './hidden-new-fields.ts';
 import { findOutdatedMoves } from './renamed-fields.ts';
 import { ruledMergeSides } from './ruled-revisions.ts';
 import { formatTallies } from './tallied-fields.ts';
@@ -304,16 +304,12 @@ function goalsOf(
     value: { ...(value as JsonObject), ...texts[indexes[0]!] },
     vector,
   });
-  const hidden = listHiddenNewFields(merged.map(withText), rules);
+  const absorbedBy = (at: number) => merged[at]!.indexes.map((index) => compared[index]!);
+  const own = findOwnFields(merged.map(withText), rules, (at) => mergeDocumentsByField(absorbedBy(at), [], options));
   // A text is merged apart from the fields, so no side could keep its own.
-  if (texts.length > 0 && hidden.flat().some(([name]) => name === 'text')) return undefined;
-  const mergeOwn = ({ indexes }: MergedConflictSide) =>
-    mergeDocumentsByField(
-      indexes.map((at) => compared[at]!),
-      [],
-      options,
-    );
-  const joined = withoutRemovalsOfRivals(withOwnNewFields(merged, hidden, mergeOwn), { digest, rules });
+  if (texts.length > 0 && own.flat().some(([[name]]) => name === 'text')) return undefined;
+  const withOwn = merged.map((side, at) => withOwnFields(side, own[at]!));
+  const joined = withoutRemovalsOfRivals(withOwn, { digest, rules });
   const talliesOf = (field: Pick<Side, 'vector'>) => (scope.hasTallies ? formatTallies(field.vector) : '');
   const stubs = latestStubsOf(sides);
   // Borrowed field versions do not tell of their side's text.
