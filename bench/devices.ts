@@ -70,7 +70,7 @@ export class LongPollingDevices {
   }
 
   async #wait(connection: HttpConnection, person: number, first: string): Promise<never> {
-    for (let since = first; ; ) {
+    for (let since = first; ;) {
       const query = `feed=longpoll&heartbeat=10000&since=${encodeURIComponent(since)}`;
       const { last_seq, results } = await changes(connection, person, query);
       if (results.some(({ id }) => id === 'news')) this.#endDelay(person);

@@ -3,12 +3,7 @@
 import type { RowDefinition } from './rows.ts';
 
 export type RegionRowId =
-  | 'multi-leader-put'
-  | 'region-copy'
-  | 'region-copy-far'
-  | 'region-far-cost'
-  | 'region-put'
-  | 'region-put-cost';
+  'multi-leader-put' | 'region-copy' | 'region-copy-far' | 'region-far-cost' | 'region-put' | 'region-put-cost';
 
 export const regionRows: ReadonlyMap<RegionRowId, RowDefinition> = new Map<RegionRowId, RowDefinition>([
   [

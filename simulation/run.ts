@@ -190,7 +190,7 @@ function runPhases(
 /** Waits until the nodes agree, and then a while longer to see whether they stay so. */
 function runUntilIdle(world: SimulatedWorld, cluster: SimulatedCluster, end: number): void {
   const stepMicroseconds = microsecondsOf(500);
-  for (let calm = 0; calm < 4 && world.now() < end; ) {
+  for (let calm = 0; calm < 4 && world.now() < end;) {
     world.runUntil(Math.min(end, world.now() + stepMicroseconds));
     const isCalm = !cluster.isHandingOver() && checkConvergence(cluster.finalStates()).length === 0;
     calm = isCalm ? calm + 1 : 0;

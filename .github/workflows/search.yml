@@ -4,7 +4,7 @@ name: Search
 
 on:
   schedule:
-    - cron: '41 1 * * *'
+    - cron: "41 1 * * *"
   workflow_dispatch:
 
 permissions:

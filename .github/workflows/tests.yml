@@ -7,7 +7,7 @@ on:
     branches: [main]
   pull_request:
   schedule:
-    - cron: '23 2 * * 0'
+    - cron: "23 2 * * 0"
   workflow_dispatch:
     inputs:
       long:

@@ -49,7 +49,7 @@ async function search(context: BenchPartContext, rooms: Rooms, pids: readonly nu
   await rooms.growTo(firstRooms);
   await rooms.run({ editsPerSecond: warmUpEditsPerSecond, seconds: 2 * seconds });
   let served: Step | undefined;
-  for (let count = firstRooms; ; ) {
+  for (let count = firstRooms; ;) {
     await rooms.growTo(count);
     // Each room has an edit that does not count.
     await rooms.run({ editsPerSecond: count, seconds: 1 });

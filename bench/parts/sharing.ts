@@ -52,7 +52,7 @@ async function sendAll(node: RunningNode, connections: number, requests: Generat
 }
 
 function* repeated(request: string, seconds: number): Generator<string> {
-  for (const endMs = performance.now() + 1_000 * seconds; performance.now() < endMs; ) yield request;
+  for (const endMs = performance.now() + 1_000 * seconds; performance.now() < endMs;) yield request;
 }
 
 /** One person's creations wait for each other, so the makers take turns. */

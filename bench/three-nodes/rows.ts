@@ -14,10 +14,7 @@ type Put =
   | 'client-leader'
   | 'cold';
 export type ThreeNodesMeasurement =
-  | `put-${Put}`
-  | `get-${'64' | '64-leader' | 'client'}`
-  | `gap-${'killed' | 'silent'}`
-  | 'idle';
+  `put-${Put}` | `get-${'64' | '64-leader' | 'client'}` | `gap-${'killed' | 'silent'}` | 'idle';
 
 export type ThreeNodesRowId = `three-${ThreeNodesMeasurement}-${ComparisonBaseline}`;
 

@@ -71,7 +71,7 @@ function int32(value: number): string {
 
 function fieldsOf(document: Buffer): Fields {
   const fields: Record<string, unknown> = {};
-  for (let at = 4; document[at] !== 0; ) {
+  for (let at = 4; document[at] !== 0;) {
     const start = document.indexOf(0, at + 1) + 1;
     const [value, bytes] = decoded(document[at]!, document, start);
     fields[document.toString('latin1', at + 1, start - 1)] = value;

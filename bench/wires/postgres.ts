@@ -79,7 +79,7 @@ function hasMessage(answer: Buffer, letter: number): boolean {
 
 /** An answer ends with the message that says that the next request may come; a refused connection has just an error. */
 function endOfAnswer(bytes: Buffer): number | undefined {
-  for (let at = 0; at + 5 <= bytes.length; ) {
+  for (let at = 0; at + 5 <= bytes.length;) {
     const letter = bytes[at];
     at += 1 + bytes.readUInt32BE(at + 1);
     if (at > bytes.length) return undefined;

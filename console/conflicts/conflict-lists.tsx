@@ -18,7 +18,7 @@ const databasesAtOnce = 500;
 async function withConflicts(first: string, signal: AbortSignal, onProgress: (searched: number) => void) {
   const found: DatabaseRow[] = [];
   let searched = 0;
-  for (let from: string | undefined = first; from !== undefined && found.length <= rowsPerPage; ) {
+  for (let from: string | undefined = first; from !== undefined && found.length <= rowsPerPage;) {
     const rows = await listDatabases({ ...rangeOf('', from), limit: databasesAtOnce + 1 }, signal);
     const known = rows.slice(0, databasesAtOnce);
     // A database whose figures are unknown may have conflicts.

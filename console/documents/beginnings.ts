@@ -29,7 +29,7 @@ export async function readBeginnings(
     rows.filter((row) => !before.get(keyOf(row)) && !row.id.startsWith('_design/')).map(({ id }) => id),
   );
   const loaded = new Map<unknown, JsonObject>();
-  for (let isCut = true; isCut && wanted.size > 0; ) {
+  for (let isCut = true; isCut && wanted.size > 0;) {
     const body = stringifyLosslessJson({ selector: { _id: { $in: [...wanted] } }, limit: wanted.size });
     const answer = await request(pathOf(db, '_find'), { method: 'POST', isRead: true, body, signal });
     const read = await linesUntilLong(answer);

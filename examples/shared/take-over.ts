@@ -14,7 +14,7 @@ type Revision = ForeignRevision & { readonly edited?: Edits };
 export async function takeOver<T extends object>(name: string, database: DeviceDatabase<T>): Promise<void> {
   const oldName = `_pouch_${name}`;
   // A tab of the old app may write until it is closed, so the last look must find nothing new.
-  for (let taken = -1; ; ) {
+  for (let taken = -1; ;) {
     const revisions = await readPouchdb(oldName);
     if (revisions === undefined) return;
     if (revisions.length === taken) break;

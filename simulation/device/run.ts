@@ -146,7 +146,7 @@ export function runDevices({ bug = '', nodes: phones, seconds, seed }: DeviceRun
   }
 
   const failure = findFailure(new Set(['liveness']), () => {
-    for (let busyMs = 0; busyMs < seconds * 1_000; ) {
+    for (let busyMs = 0; busyMs < seconds * 1_000;) {
       const ms = random.between(0, 50);
       busyMs += ms;
       wait(ms);

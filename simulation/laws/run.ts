@@ -44,7 +44,7 @@ export function runLaws(options: LawRunOptions): RunSummary {
   const world = new SimulatedWorld(seed);
   const scene = new Scene(world, options);
   const failure = findFailure(new Set(['bounds']), () => {
-    for (let leftMs = seconds * 1_000; leftMs > 0; ) {
+    for (let leftMs = seconds * 1_000; leftMs > 0;) {
       const lengthMs = Math.min(leftMs, world.random.between(200, 3_000));
       leftMs -= lengthMs;
       scene.live(lengthMs);

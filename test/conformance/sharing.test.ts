@@ -297,7 +297,7 @@ describe.each(casesOfRun<keyof typeof layouts>(['with regions'], ['without regio
       for (const { body } of answers) {
         const lines = body!.pipeThrough(new TextDecoderStream()).getReader();
         // The first line and the creation give at most three.
-        for (let text = ''; text.split(db).length <= 4; ) {
+        for (let text = ''; text.split(db).length <= 4;) {
           await world.must(anna, `PUT /${db}/${++count}`, {});
           text += (await lines.read()).value ?? expect.unreachable();
         }

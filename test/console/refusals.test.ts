@@ -36,7 +36,7 @@ beforeAll(async () => {
   await site.call('PUT', '/journal?strategy=multi-leader');
   await putAsAnna('/_title', { title: 'The Parks' });
   expect(await putAsAnna('/<b>note', { text: secret })).toBe(403);
-  for (let count = 0; (await putAsAnna(`/photo-${count}`, { pixels: 'x'.repeat(38_000) })) === 201; ) count += 1;
+  for (let count = 0; (await putAsAnna(`/photo-${count}`, { pixels: 'x'.repeat(38_000) })) === 201;) count += 1;
 });
 afterAll(() => Promise.all([browser?.close(), site?.close()]));
 

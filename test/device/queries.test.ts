@@ -329,7 +329,7 @@ describe('among 3,000 cards', () => {
     const { cards } = tab({
       upgrade(row) {
         // This document uses up a time slice.
-        if (row._id === 'card2000') for (const end = performance.now() + 12; performance.now() < end; );
+        if (row._id === 'card2000') for (const end = performance.now() + 12; performance.now() < end;);
         return row;
       },
     });
@@ -366,7 +366,7 @@ describe('among 3,000 cards', () => {
     const { cards } = tab({
       upgrade(row) {
         // These documents use up a time slice each. The first pause may end before a timer is due, so they lie in different steps.
-        if (++parsed % 600 === 0 && parsed < 3_000) for (const end = performance.now() + 12; performance.now() < end; );
+        if (++parsed % 600 === 0 && parsed < 3_000) for (const end = performance.now() + 12; performance.now() < end;);
         if (parsed !== 100) return row;
         setTimeout(() => (parsedAtPause = parsed));
         during = Promise.all(

@@ -188,7 +188,7 @@ test('a database is restored under another name, and its members get no part of 
   const restoring = tercet(source, 'restore', file, '--database', 'calendar', '--as', 'watched').finally(() => {
     isRestored = true;
   });
-  for (let isLast = false; !isLast; ) {
+  for (let isLast = false; !isLast;) {
     isLast = isRestored;
     const answer = await fetch(`${source.url}/watched`, { headers: authorization('kim:sesame') });
     const { doc_count } = (await answer.json()) as { doc_count?: number };

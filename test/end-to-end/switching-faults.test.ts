@@ -91,7 +91,7 @@ async function stateAt({ url }: TestNode, name: string): Promise<string | undefi
 /** Asks without a pause. A busy machine may let the state pass unseen, and the fault then meets a later one. */
 async function untilState(node: TestNode, name: string, wanted: string): Promise<void> {
   await untilStatus(200, 'GET', `${node.url}/${name}/_replication`);
-  for (let state = await stateAt(node, name); state !== undefined && state !== wanted; )
+  for (let state = await stateAt(node, name); state !== undefined && state !== wanted;)
     state = await stateAt(node, name);
 }
 

@@ -184,7 +184,7 @@ describe('a bookmark', () => {
       const path = await library(...indexes);
       const sort = direction === 'asc' ? [] : [{ [indexes.length === 1 ? 'year' : '_id']: 'desc' }];
       const found: string[] = [];
-      for (let bookmark: string | undefined; found.length < 10; ) {
+      for (let bookmark: string | undefined; found.length < 10;) {
         const { docs, bookmark: next } = (await find(path, { selector, sort, limit: 1, bookmark })).json;
         if (docs.length === 0) {
           expect(next).toBe(bookmark);

@@ -40,12 +40,7 @@ interface Answer {
  * - After the work, `lost_answer` ends the connection. `cut_body` and `silent_body` send half of the body first.
  */
 export type S3MockFault =
-  | (Answer & { readonly code?: string })
-  | 'reset'
-  | 'silence'
-  | 'lost_answer'
-  | 'cut_body'
-  | 'silent_body';
+  (Answer & { readonly code?: string }) | 'reset' | 'silence' | 'lost_answer' | 'cut_body' | 'silent_body';
 
 interface S3MockOptions {
   readonly bucket?: string;

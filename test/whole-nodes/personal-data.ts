@@ -147,7 +147,7 @@ export class PersonalData {
 
   async #replace(path: string, body: object): Promise<void> {
     const world = this.#world;
-    for (let status = 409; status === 409; ) {
+    for (let status = 409; status === 409;) {
       const { _rev } = (await world.insist('admin', `GET ${path}`, undefined, 404)).json;
       if (_rev === undefined) return;
       ({ status } = await world.askUntil(isDone, 'admin', `PUT ${path}`, { ...body, _rev }));

@@ -67,7 +67,7 @@ it.each(cases)('merges all edits over %s with %j, between %j and %j', (ways, rul
     const lacked: string[] = [];
     async function count(end: typeof near, field: string): Promise<void> {
       const random = new SeededRandom(1).fork(field);
-      for (let last = 0; last < writes; ) {
+      for (let last = 0; last < writes;) {
         const card = await end.read();
         if (card[field] !== last) lacked.push(`${field} = ${last} in ${JSON.stringify(card)}`);
         if (!(await end.write({ ...card, [field]: last + 1 }))) continue;

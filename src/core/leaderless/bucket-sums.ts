@@ -69,7 +69,7 @@ export class MerkleBucketSums {
     const buckets = this.#buckets;
     if (buckets === undefined) return bucket;
     let low = 0;
-    for (let high = this.#listed; low < high; ) {
+    for (let high = this.#listed; low < high;) {
       const middle = (low + high) >>> 1;
       if (buckets[middle]! < bucket) low = middle + 1;
       else high = middle;

@@ -25,7 +25,7 @@ function searchOf(items: readonly unknown[]): (value: unknown) => boolean {
   let sorted: readonly unknown[] | undefined;
   return (value) => {
     sorted ??= items.toSorted(compareCollated);
-    for (let low = 0, high = sorted.length; low < high; ) {
+    for (let low = 0, high = sorted.length; low < high;) {
       const middle = (low + high) >> 1;
       const order = compareCollated(sorted[middle], value);
       if (order === 0) return true;

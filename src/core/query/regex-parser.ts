@@ -24,13 +24,7 @@ export interface RegexCharacterClassNode {
 }
 
 export type RegexAssertion =
-  | 'text_start'
-  | 'text_end'
-  | 'last_line_end'
-  | 'line_start'
-  | 'line_end'
-  | 'word_edge'
-  | 'no_word_edge';
+  'text_start' | 'text_end' | 'last_line_end' | 'line_start' | 'line_end' | 'word_edge' | 'no_word_edge';
 
 export type RegexSyntaxNode =
   | RegexCharacterClassNode

@@ -253,7 +253,7 @@ interface Pass {
 function search({ instructions, isBackwards }: Program, text: string, isEnough: (index: number) => boolean): boolean {
   const pass: Pass = { instructions, text, reached: new Int32Array(instructions.length).fill(-1), looks: [] };
   let states = [0];
-  for (let index = isBackwards ? text.length : 0; ; ) {
+  for (let index = isBackwards ? text.length : 0; ;) {
     const waiting = enterAll(pass, states, index);
     const isMatch = pass.reached[instructions.length - 1] === index;
     if (isMatch && isEnough(index)) return true;

@@ -124,7 +124,7 @@ export class TextCollationEncoder {
     const accents: number[] = [];
     const cases: number[] = [];
     let at = start;
-    for (let index = 0; index < characters.length; ) {
+    for (let index = 0; index < characters.length;) {
       const { element, taken } = this.#elementAt(characters, index);
       for (const byte of element.letters) out[at++] = byte;
       accents.push(...element.accents);
@@ -160,7 +160,7 @@ export class TextCollationEncoder {
   #withCombiningCharacters(characters: string, all: string[], from: number): string {
     let joined = characters;
     let before = '';
-    for (let index = from; index < all.length && isReorderedByNormalization(all[index]!); ) {
+    for (let index = from; index < all.length && isReorderedByNormalization(all[index]!);) {
       const combining = all[index]!;
       const isBlocked = before !== '' && (combining + before).normalize('NFD') === combining + before;
       if (!isBlocked && this.#weights.has(joined + combining)) {

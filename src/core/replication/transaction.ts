@@ -25,8 +25,7 @@ export interface TransactionDecisionInput<Version> {
 }
 
 export type TransactionDecision =
-  | { readonly kind: 'commit' | 'repeated' | 'unknown' }
-  | { readonly kind: 'conflict'; readonly id: string };
+  { readonly kind: 'commit' | 'repeated' | 'unknown' } | { readonly kind: 'conflict'; readonly id: string };
 
 export function decideTransaction<Version>({
   current,

@@ -14,7 +14,7 @@ export async function concatBuffersYielding(pieces: readonly Uint8Array[]): Prom
   let at = 0;
   let tickEnd = tickBytesMax;
   for (const piece of pieces) {
-    for (let from = 0; from < piece.length; ) {
+    for (let from = 0; from < piece.length;) {
       const part = piece.subarray(from, from + tickEnd - at);
       joined.set(part, at);
       at += part.length;

@@ -59,7 +59,7 @@ function* findReplacements(
   if (anchorLength === undefined) return yield { start, skipped: base.length, inserted: text };
   const tail = commonSuffixLength(base, text, commonPrefixLength(base, 0, text, 0));
   const [before, after] = [base.slice(0, base.length - tail), text.slice(0, text.length - tail)];
-  for (let [from, at] = [0, 0]; ; ) {
+  for (let [from, at] = [0, 0]; ;) {
     const equal = commonPrefixLength(before, from, after, at);
     [from, at] = [from + equal, at + equal];
     if (from === before.length && at === after.length) return;

@@ -88,7 +88,7 @@ export class NodeRemovalDriver implements NodeRemovalService {
     steps: NodeRemovalSteps<NodeRemovalDecision>,
     change: () => Promise<NodeRemovalEffectResults['remove']>,
   ) {
-    for (let step = steps.next(); ; ) {
+    for (let step = steps.next(); ;) {
       if (step.done === true) return toRemovalResult(node, step.value);
       step = steps.next(await (step.value.kind === 'remove' ? change() : this.#perform(node, step.value)));
     }

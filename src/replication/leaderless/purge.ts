@@ -161,7 +161,7 @@ export async function copyPurgesFromReplica(
   peer: string,
   transport: PeerRequester,
 ): Promise<void> {
-  for (let hasMore = true; hasMore; ) {
+  for (let hasMore = true; hasMore;) {
     const message = { op: 'purge', identity, request: [], after: cursors.get(database)?.get(peer) ?? '' } as const;
     const response = await sendPeerRequest(transport, peer, replicaControlPeerRequest, message);
     const page = response.kind === 'purged' ? response.page : undefined;
@@ -183,7 +183,7 @@ export async function sendPurgesToReplica(
   transport: PeerRequester,
 ): Promise<PeerRequestError | undefined> {
   try {
-    for (let hasMore = database.counters.purgeSequence > 0; hasMore; ) {
+    for (let hasMore = database.counters.purgeSequence > 0; hasMore;) {
       const page = database.replicatedPurges(sentCursors.get(database)?.get(peer));
       const message = { op: 'purge', identity, request: [], purges: page.purges } as const;
       if (page.purges.length > 0) await sendPeerRequest(transport, peer, replicaControlPeerRequest, message);

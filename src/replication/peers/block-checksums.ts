@@ -50,7 +50,7 @@ class BlockWriter {
     let payload: Uint8Array[] = [];
     let length = 0;
     for (const piece of pieces) {
-      for (let at = 0; at < piece.length; ) {
+      for (let at = 0; at < piece.length;) {
         const part = piece.subarray(at, at + payloadBytesMax - length);
         payload.push(part);
         at += part.length;
@@ -86,7 +86,7 @@ class BlockReader {
 
   /** The payloads of the blocks that are complete now, as views of the received bytes. @throws DamagedBytesError */
   *push(chunk: Uint8Array): Generator<Uint8Array, void, void> {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       if (this.#headerFilled < headerBytes) {
         this.#header[this.#headerFilled++] = chunk[at++]!;
         if (this.#headerFilled === headerBytes) this.#payloadLeft = this.#checkedLength();

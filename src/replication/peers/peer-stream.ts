@@ -286,7 +286,7 @@ export class PeerStream {
 
   #takeFragments(): readonly PeerFrame[] {
     const taken: PeerFrame[] = [];
-    for (let bytes = 0; bytes < fragmentsBytesMax; ) {
+    for (let bytes = 0; bytes < fragmentsBytesMax;) {
       if (this.#fragments.length === 0) this.#beginLong();
       const fragment = this.#fragments.shift();
       if (fragment === undefined) break;

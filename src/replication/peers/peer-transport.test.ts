@@ -106,7 +106,7 @@ test('a heartbeat passes a long message that has begun to leave, and what belong
 test('a heartbeat still fits where a long message waits for a peer that does not read', async () => {
   const { n1, n2 } = await startLinkedPair({ n1: { limits: { queueBytesMax: 500_000 } } });
   for (const socket of n2.sockets) socket.pause();
-  for (let sent = 'sent'; sent === 'sent'; ) sent = n1.transport.send('n2', 16, Buffer.alloc(10_000_000));
+  for (let sent = 'sent'; sent === 'sent';) sent = n1.transport.send('n2', 16, Buffer.alloc(10_000_000));
   expect(n1.transport.send('n2', 18, textToBuffer('heartbeat'), 'any')).toBe('sent');
   for (const socket of n2.sockets) socket.resume();
   await retryUntilPassing(() => expect(n2.received.map(({ kind }) => kind)).toContain(18));
@@ -208,7 +208,7 @@ function countingClock() {
 /** Sends to a peer that does not read, until no more fits. Returns the number of bytes that were sent. */
 async function fill(n1: PeerTestNode, body: Buffer): Promise<number> {
   let sent = 0;
-  for (let calm = 0; calm < 20; ) {
+  for (let calm = 0; calm < 20;) {
     const isSent = n1.transport.send('n2', 16, body) === 'sent';
     sent += isSent ? 1 : 0;
     calm = isSent ? 0 : calm + 1;

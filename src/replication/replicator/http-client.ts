@@ -143,7 +143,7 @@ export class ReplicatorHttpClient {
    * a content that never changes.
    */
   async *stream(request: RemoteDatabaseRequest, options: DownloadOptions): AsyncIterable<Uint8Array> {
-    for (let offset = 0; ; ) {
+    for (let offset = 0; ;) {
       // A try has succeeded when it brings a new byte, so any number of cuts is survived as long as the download advances.
       const { first, rest } = await this.#repeat(request, async (sent) => {
         const chunks = this.#download(sent, options, offset);

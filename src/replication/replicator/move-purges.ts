@@ -14,7 +14,7 @@ interface MoveTarget extends ReplicatorHttpClientOptions {
 }
 
 export async function movePurges(from: Database, target: MoveTarget, signal: AbortSignal): Promise<void> {
-  for (let after: string | undefined, hasMore = from.counters.purgeSequence > 0; hasMore; ) {
+  for (let after: string | undefined, hasMore = from.counters.purgeSequence > 0; hasMore;) {
     const page = from.replicatedPurges(after);
     if (target.address === undefined) await target.replica.insertPurges(page.purges);
     else if (page.purges.length > 0) await post(new ReplicatorHttpClient(target.address, target), page.purges, signal);

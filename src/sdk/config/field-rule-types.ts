@@ -28,8 +28,7 @@ type Places<
         }[Names<Value> | Wildcard];
 
 type PlacesFrom<Value, Wildcard extends string, At extends string, Depth extends readonly unknown[]> =
-  | Place<At, Value>
-  | Places<Value, Wildcard, `${At}.`, [...Depth, 0]>;
+  Place<At, Value> | Places<Value, Wildcard, `${At}.`, [...Depth, 0]>;
 
 /** A rule also holds for everything inside its field, so an object takes the rules of its values. */
 type TalliedRule<Value, Depth extends readonly unknown[] = []> = unknown extends Value

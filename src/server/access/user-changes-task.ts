@@ -69,7 +69,7 @@ export abstract class UsersFeedBackgroundTask<Context extends UsersFeedBackgroun
 
 /** The users in the feed of `_users`, page by page up to its end. Each page has the sequence behind it. */
 export async function* readUsersDbChanges(users: Database, since: string) {
-  for (let sequence = since; ; ) {
+  for (let sequence = since; ;) {
     const rows: { readonly id: string; readonly deleted?: boolean }[] = [];
     for await (const batch of users.changes({ since: sequence, style: 'main_only', limit: changesPerPage })) {
       rows.push(...batch.rows);

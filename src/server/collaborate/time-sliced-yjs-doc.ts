@@ -287,7 +287,7 @@ export class TimeSlicedYjsDoc {
   /** Applies one step at most for each call of `next`. */
   *#applySteps(edits: YjsUpdateFragments): Generator<YjsIntegrationYieldValue> {
     for (const step of iterateYjsUpdateFragments(edits)) yield* this.#try(step);
-    for (let isAgain = true; isAgain; ) {
+    for (let isAgain = true; isAgain;) {
       isAgain = false;
       for (const waiting of this.#pending) {
         if (getState(this.doc.store, waiting.client) <= waiting.clock) continue;

@@ -62,7 +62,7 @@ export class SessionAntiEntropyRounds {
     const { clock, leaderless } = this.#context;
     this.#spreading.add(database);
     try {
-      for (let spread: number | undefined; spread !== this.#seen.get(database) && !this.#isClosed; ) {
+      for (let spread: number | undefined; spread !== this.#seen.get(database) && !this.#isClosed;) {
         spread = this.#seen.get(database);
         await Promise.all(leaderless.reachableOwners(database.name).map((peer) => this.compare(database, peer)));
         await sleepOnClock(clock, spreadMs);

@@ -101,7 +101,7 @@ export async function* readBucketContent(
   const [start, end] = [range?.start ?? 0, Math.min(range?.end ?? content.length, content.length)];
   if (start >= end) return;
   const chunksEnd = Math.ceil(end / bucketChunkBytes);
-  for (let first = Math.floor(start / bucketChunkBytes); first < chunksEnd; ) {
+  for (let first = Math.floor(start / bucketChunkBytes); first < chunksEnd;) {
     const [index, skipped] = [Math.floor(first / chunksPerBucketObject), first % chunksPerBucketObject];
     const count = Math.min(chunksPerBucketObject - skipped, chunksEnd - first);
     const name = contentObjectName(content.name, index);

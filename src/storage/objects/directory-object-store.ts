@@ -134,7 +134,7 @@ export function createDirectoryObjectStore(location: string, disk = { ...files, 
         throw new ObjectStoreError('damaged', `Cannot read ${join(location, name)}: ${damage}.`);
       const { start = 0, end = status.size } = range ?? {};
       const bytes = Buffer.alloc(Math.max(0, Math.min(end, status.size) - start));
-      for (let length = 0; length < bytes.length; ) {
+      for (let length = 0; length < bytes.length;) {
         const { bytesRead } = await file.read(bytes, length, bytes.length - length, start + length);
         if (bytesRead === 0) return bytes.subarray(0, length);
         length += bytesRead;

@@ -65,7 +65,7 @@ export class S3Client {
     const { address, clock, proxy, random, retryMs } = this.#options;
     const { action, name, signal = new AbortController().signal } = request;
     const begunMs = clock.monotonic();
-    for (let failures = 0; ; ) {
+    for (let failures = 0; ;) {
       signal.throwIfAborted();
       const credentials = await this.#options.credentials();
       const outcome = await this.#send(request, credentials);

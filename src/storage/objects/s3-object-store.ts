@@ -85,7 +85,7 @@ export function createS3ObjectStore({ location, keyPrefix }: S3Address, client: 
       const query = { 'list-type': '2', 'encoding-type': 'url', prefix: keyPrefix + folder };
       // Garage lists nothing when `start-after` and another key come before the prefix.
       let position: Record<string, string> = after <= folder ? {} : { 'start-after': keyPrefix + after };
-      for (let last = ''; ; ) {
+      for (let last = ''; ;) {
         const page = await client.request({ action: 'list', query: { ...query, ...position }, signal }, (answer) => {
           const read = readPage(answer);
           // A cache that ignores the query gives the same page forever.

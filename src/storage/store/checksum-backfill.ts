@@ -73,7 +73,7 @@ export function readWithChecksumBackfillBoundary<Result>(
   read: () => Result,
   discard: (result: Result) => void,
 ): { readonly result: Result; readonly boundary: ChecksumBackfillBoundary } {
-  for (let boundary = readChecksumBackfillBoundary(level); ; ) {
+  for (let boundary = readChecksumBackfillBoundary(level); ;) {
     const result = read();
     const now = readChecksumBackfillBoundary(level);
     if (isSameBoundary(boundary, now)) return { result, boundary };

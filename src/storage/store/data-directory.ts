@@ -21,13 +21,7 @@ const format = 2;
 const bucketFormat = 3;
 
 export type DataDirectoryErrorKind =
-  | 'in_use'
-  | 'not_permitted'
-  | 'not_a_directory'
-  | 'newer_version'
-  | 'damaged'
-  | 'no_room'
-  | 'disk_failure';
+  'in_use' | 'not_permitted' | 'not_a_directory' | 'newer_version' | 'damaged' | 'no_room' | 'disk_failure';
 
 /** The data directory cannot be opened. `message` names the path, the cause and the next step. */
 export class DataDirectoryError extends Error {

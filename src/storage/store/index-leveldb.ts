@@ -77,7 +77,7 @@ export class IndexLevelDb {
     const next = (entriesMax: number) => cursor.next({ entriesMax, bytesMax: bytesAtOnceMax });
     let reading = next(entriesAtFirst);
     try {
-      for (let size = entriesAtFirst; ; ) {
+      for (let size = entriesAtFirst; ;) {
         const entries = await reading;
         if (entries.length === 0) return;
         if (shared === undefined) snapshot.range = cursor.rest;

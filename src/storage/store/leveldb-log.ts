@@ -72,7 +72,7 @@ export function repairLevelDbLog(bytes: Uint8Array): readonly ByteCorrection[] {
   const changed: ByteCorrection[] = [];
   for (let block = 0; block < bytes.length; block += levelDbLogBlockBytes) {
     const blockEnd = Math.min(block + levelDbLogBlockBytes, bytes.length);
-    for (let start = block; blockEnd - start >= headerBytes; ) {
+    for (let start = block; blockEnd - start >= headerBytes;) {
       let fragment = fragmentAt(bytes, start, blockEnd);
       const found = fragment === undefined ? correctionAt(bytes, start, blockEnd) : undefined;
       if (found !== undefined) {

@@ -225,7 +225,7 @@ function pairsIn(bytes: Uint8Array, handle: Handle): readonly StoreEntry[] | und
   if (end < 0) return undefined;
   const pairs: StoreEntry[] = [];
   let key = new Uint8Array(0);
-  for (let at = 0; at < end; ) {
+  for (let at = 0; at < end;) {
     const shared = readVarint(content, at);
     const own = shared && readVarint(content, shared.end);
     const length = own && readVarint(content, own.end);

@@ -117,7 +117,7 @@ export class HeldTime implements Clock {
 
   /** Resolves when all work waits for a timer or a turn. */
   async #untilQuiet(): Promise<void> {
-    for (let ticks = 0, idleTicks = 0; idleTicks < 2 && ticks < ticksMax; ) {
+    for (let ticks = 0, idleTicks = 0; idleTicks < 2 && ticks < ticksMax;) {
       await new Promise((resolve) => realImmediate(resolve));
       if (this.#isInterrupted) throw new Error('The run was interrupted.');
       const resources = process.getActiveResourcesInfo();

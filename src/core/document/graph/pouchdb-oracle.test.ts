@@ -33,7 +33,7 @@ interface Arrival {
 
 function arrivalOf(history: readonly RevisionGraphNode[], node: RevisionGraphNode): Arrival {
   const ids: string[] = [];
-  for (let at: RevisionGraphNode | undefined = node; at !== undefined; ) {
+  for (let at: RevisionGraphNode | undefined = node; at !== undefined;) {
     ids.push(revisionDigestOf(at.revision));
     const parent: string | undefined = at.parents[0];
     at = history.find((each) => each.revision === parent);

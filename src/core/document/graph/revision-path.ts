@@ -67,7 +67,7 @@ function digestsByTreeParents(
   until?: ReadonlySet<RevisionId>,
 ): string[] {
   const ids: string[] = [];
-  for (let index = indexOfRevision(nodes, revision); index >= 0; ) {
+  for (let index = indexOfRevision(nodes, revision); index >= 0;) {
     const node = nodes[index]!;
     ids.push(revisionDigestOf(node.revision));
     const parent = until?.has(node.revision) ? undefined : node.parents[0];

@@ -116,7 +116,7 @@ function* sortInSteps(names: readonly string[]): Generator<string, readonly stri
   yield '';
   const second = yield* sortInSteps(names.slice(first.length));
   const merged: string[] = [];
-  for (let a = 0, b = 0; a + b < names.length; ) {
+  for (let a = 0, b = 0; a + b < names.length;) {
     const isFirst = b === second.length || (a < first.length && first[a]! < second[b]!);
     merged.push(isFirst ? first[a++]! : second[b++]!);
     if (merged.length % sortedAtOnce === 0) yield '';

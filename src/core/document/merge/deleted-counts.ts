@@ -65,7 +65,7 @@ export function withCounts<Side extends VersionedField>(
 /** Whether the leaf comes from another deletion than this tombstone, or may do so by a history that is forgotten. */
 export function wasWrittenAnew(graph: RevisionGraph, leaf: RevisionId, tombstone: RevisionId): boolean {
   const shared = revisionWithAncestors(graph, tombstone);
-  for (let each = leaf; !shared.has(each) && generationOf(each) > 1; ) {
+  for (let each = leaf; !shared.has(each) && generationOf(each) > 1;) {
     const node = findRevisionGraphNode(graph, each);
     if (node?.parents[0] === undefined || node.deleted) return true;
     each = node.parents[0];

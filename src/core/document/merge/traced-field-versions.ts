@@ -133,7 +133,7 @@ export function pathToAncestorWithFieldVersions(
 ): readonly RevisionId[] {
   const path: RevisionId[] = [];
   let contents = 0;
-  for (let next: RevisionId | undefined = revision; next && contents <= pathLengthMax; ) {
+  for (let next: RevisionId | undefined = revision; next && contents <= pathLengthMax;) {
     path.push(next);
     if (generationOf(next) === 1 || fieldVersionsOf(next) !== undefined) return path;
     const node = findRevisionGraphNode(graph, next);

@@ -61,7 +61,7 @@ export class CopiedLines {
   formatsOfCopies(letters: string): readonly (FormatsOfLetter | undefined)[] | undefined {
     const [wanted, text] = [` ${letters} `, this.#text];
     const found: FormatsOfLetter[] = [];
-    for (let from = 0; from < wanted.length - 1; ) {
+    for (let from = 0; from < wanted.length - 1;) {
       let [at, length] = [0, 0];
       while (from + length < wanted.length) {
         const next = text.indexOf(wanted.slice(from, from + length + 1), at);

@@ -175,7 +175,7 @@ function intersectIntervals(
   if (areIntervalsUnbounded(others)) return some;
   const compare = comparatorFor(order);
   const found: FieldValueInterval[] = [];
-  for (let a = 0, b = 0; a < some.length && b < others.length; ) {
+  for (let a = 0, b = 0; a < some.length && b < others.length;) {
     const one = some[a]!;
     const other = others[b]!;
     const low = compare(one.low, other.low) >= 0 ? one.low : other.low;

@@ -199,7 +199,7 @@ export class StrategySwitchManager implements StrategySwitchServices {
       }
     };
     const steps = leadStrategySwitch<Target>();
-    for (let step = steps.next(); step.done !== true; ) step = steps.next(await perform(step.value));
+    for (let step = steps.next(); step.done !== true;) step = steps.next(await perform(step.value));
   }
 
   async #compare(name: string, identity: string, signal: AbortSignal): Promise<ComparisonOutcome> {

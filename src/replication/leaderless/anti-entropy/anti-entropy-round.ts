@@ -181,7 +181,7 @@ export class AntiEntropyRound {
   async #send(documents: readonly DocumentRevisionIds[]): Promise<boolean> {
     let isRejected = false;
     const left = documents.flatMap(({ id, revisions }) => revisions.map((revision) => ({ id, revision })));
-    for (let at = 0; at < left.length; ) {
+    for (let at = 0; at < left.length;) {
       const loaded: (readonly RevisionWithHistory[])[] = [];
       const taken = countItemsInNextBatch(this.#loadAndMeasure(left, at, loaded), batchLimits);
       at += taken;

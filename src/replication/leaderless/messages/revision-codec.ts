@@ -76,9 +76,7 @@ export interface ReplicaDocumentLeaves<Leaf = RevisionWithHistory> {
 
 /** `not_now`: the answer was full, ask again. `no_database`: the database is not here or, for a read, still bootstrapping. */
 export type ReplicaDocumentResponse<Leaf = RevisionWithHistory> =
-  | ReplicaDocumentLeaves<Leaf>
-  | 'not_now'
-  | 'no_database';
+  ReplicaDocumentLeaves<Leaf> | 'not_now' | 'no_database';
 
 /** `in_parts`: the document does not fit into one response, so the requester fetches it as document-parts.ts says. */
 export type WireReplicaDocumentResponse = ReplicaDocumentResponse | 'in_parts';

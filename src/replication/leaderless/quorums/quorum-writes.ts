@@ -183,7 +183,7 @@ export class QuorumWritePath implements DatabaseWritePath {
       options.onQuorum?.(receipt);
     };
     const request = { set, settings, options: { ...options, onQuorum } };
-    for (let at = 0; at < writes.length; ) {
+    for (let at = 0; at < writes.length;) {
       if (isMet && ended.length >= partsUnderWayMax) await ended.shift();
       const offered = writes.slice(at, at + writesPerPart);
       starts.push(at);

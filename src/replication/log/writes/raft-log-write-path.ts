@@ -541,7 +541,7 @@ export class RaftDatabaseWritePath implements DatabaseWritePath {
       });
     };
     for (const part of splitByLogEntrySize(writes, ({ write }) => [write])) {
-      for (let at = 0; at < part.length && !hasFailed; ) at += await begin(part.slice(at));
+      for (let at = 0; at < part.length && !hasFailed;) at += await begin(part.slice(at));
       if (hasFailed) break;
     }
     // The outcome of the request is known once the outcome of each part is known.

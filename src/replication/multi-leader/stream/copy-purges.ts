@@ -30,7 +30,7 @@ export function readPurgesWithLeaves(
 export async function* copyPurges(options: ChangeBatchApplyOptions): AsyncIterable<RevisionsByDocumentId> {
   const { batch, database, isGathered, purgesAfter, replica, source } = options;
   let hasMore = batch.reach.purges !== undefined && batch.reach.purges !== purgesAfter;
-  for (let after = purgesAfter; hasMore; ) {
+  for (let after = purgesAfter; hasMore;) {
     const page = await source.purges({ database, after });
     // A reader that begins with the feed has got none of the purged documents from this source.
     if (page.hasGap === true && batch.after > 0) options.onPurgesMissed?.();

@@ -62,7 +62,7 @@ export class MultiLeaderStreamClient {
    * pending changes, unless the peer does not have the database.
    */
   async *feed(database: string, ids?: readonly string[]): AsyncIterable<ChangeFeedBatch<EncodedChangeRows>> {
-    for (let since: SourceFeedCursor | undefined; ; ) {
+    for (let since: SourceFeedCursor | undefined; ;) {
       const batch = await this.batch({ database, ids, since, size: 'long', wantsBodies: false });
       if (batch === undefined) return;
       yield batch;
@@ -85,7 +85,7 @@ export class MultiLeaderStreamClient {
     readonly revisions: readonly RevisionWithHistory[];
     readonly failed: readonly RevisionSkippedByReplication[];
   }> {
-    for (let at = 0; at < request.leaves.length; ) {
+    for (let at = 0; at < request.leaves.length;) {
       const leaves = request.leaves.slice(at, at + leavesPerRequestMax);
       const { json, parts } = await fetchWithPermit(this.#revisionsSemaphore, revisionFetchResponseBytesMax, () =>
         this.#request(multiLeaderStreamPeerRequests.streamRevisions, { ...request, leaves }),
@@ -111,7 +111,7 @@ export class MultiLeaderStreamClient {
     from: number,
   ): AsyncGenerator<MultiLeaderStreamResponse<'streamContent'>, undefined> {
     const inFlight: Promise<MultiLeaderStreamResponse<'streamContent'>>[] = [];
-    for (let start = from; start < length || inFlight.length > 0; ) {
+    for (let start = from; start < length || inFlight.length > 0;) {
       for (; start < length && inFlight.length < fetchedAtOnce / 2; start += revisionFetchResponseBytesMax) {
         const bytes = Math.min(revisionFetchResponseBytesMax, length - start);
         const request = { database, blob, start };

@@ -112,7 +112,7 @@ async function* liveRows<Body>(
   watch: DatabaseChangeSubscription,
   options: ChangesOptions,
 ): AsyncIterable<Row<Body>> {
-  for (const feed = new LiveFeedReader<Body>(target, watch, options); ; ) {
+  for (const feed = new LiveFeedReader<Body>(target, watch, options); ;) {
     const { last_seq, rows } = await feed.next(options.selector);
     yield* rows;
     yield { last_seq };

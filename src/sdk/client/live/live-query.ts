@@ -59,7 +59,7 @@ export async function* followRemoteQuery(
         watch.read((login) => fetchQueryPage(target, { ...query, limit }, { ...call, login, query: { live: true } })),
       );
       if (live) feed.moveTo(live.seq);
-      for (let rows: typeof shown = rowsOf(docs); rows; ) {
+      for (let rows: typeof shown = rowsOf(docs); rows;) {
         if (rows.length > liveDocumentsMax)
           throw invalidCallError(`A live query gives ${liveDocumentsMax} documents at most: set a limit.`);
         if (rows.length !== shown?.length || rows.some(({ json }, at) => json !== shown![at]!.json))

@@ -103,7 +103,7 @@ export async function* requestWithFailover<Node, Item>(
   route: FailoverNodesAndSender<Node>,
   read: ResponseStreamReader<Item>,
 ): AsyncGenerator<Item> {
-  for (const failover = new Failover(request, route); ; ) {
+  for (const failover = new Failover(request, route); ;) {
     failover.beginAttempt();
     try {
       const response = await failover.send();
@@ -124,7 +124,7 @@ export async function requestTextWithFailover<Node, Result>(
   route: FailoverNodesAndSender<Node, NodeResponse>,
   read: (text: string, response: NodeResponse) => Result,
 ): Promise<Result> {
-  for (const failover = new Failover(request, route); ; ) {
+  for (const failover = new Failover(request, route); ;) {
     failover.beginAttempt();
     try {
       const response = await failover.send();

@@ -11,8 +11,7 @@ export interface StrategySwitchStatusResponse {
 }
 
 export type StrategySwitchOutcome =
-  | { readonly kind: 'succeeded' }
-  | { readonly kind: 'taken_back' | 'unknown'; readonly reason: string };
+  { readonly kind: 'succeeded' } | { readonly kind: 'taken_back' | 'unknown'; readonly reason: string };
 
 const pollMs = 250;
 /** A node that lags may not know a switch yet. One that keeps saying nothing of it has seen a later switch end. */

@@ -23,8 +23,7 @@ type PlacesOfField<Value, Name, Prefix extends string, Depth extends readonly un
   : never;
 
 type PlacesFrom<At extends string, Value, IsOptional, Depth extends readonly unknown[]> =
-  | Place<At, Value, IsOptional>
-  | Places<Value, `${At}.`, [...Depth, 0]>;
+  Place<At, Value, IsOptional> | Places<Value, `${At}.`, [...Depth, 0]>;
 
 type Place<At = string, Value = unknown, IsOptional = boolean> = { at: At; value: Value; isOptional: IsOptional };
 type Unchecked<Prefix extends string> = Place<`${Prefix}${string}`, unknown, true>;

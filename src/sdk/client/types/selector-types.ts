@@ -106,8 +106,7 @@ type Key<Body> = Names<Body> | `${Names<Body>}.${string}` | `_${string}` | `$${s
 
 /** A selector with the fields of these documents, and with any values. */
 export type SelectorWithUntypedValues<Body> =
-  | ([Body] extends [never] ? object : { readonly [At in Key<Body>]?: unknown } | Opaque)
-  | WhileUnknown<Body>;
+  ([Body] extends [never] ? object : { readonly [At in Key<Body>]?: unknown } | Opaque) | WhileUnknown<Body>;
 
 /** Is `never` when the type tells the kind of each value within it. `unknown`, `string | number` and a type parameter do not. */
 type Doubt<Given, Depth extends readonly unknown[] = []> = unknown extends Given

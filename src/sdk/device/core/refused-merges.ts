@@ -81,7 +81,7 @@ export function withdrawRefusedMerges(
 /** An edit and its ancestors after the nearest one that has its version. These are all edits. */
 function editsUpTo(entry: DeviceDocumentEntry, graph: RevisionGraph, last: RevisionGraphNode): RevisionGraphNode[] {
   const edits: RevisionGraphNode[] = [];
-  for (let node: RevisionGraphNode | undefined = last; node; ) {
+  for (let node: RevisionGraphNode | undefined = last; node;) {
     edits.push(node);
     const parent: RevisionId | undefined = node.parents[0];
     node = parent && !findRevisionInDeviceEntry(entry, parent) ? findRevisionGraphNode(graph, parent) : undefined;

@@ -28,7 +28,7 @@ export function partitionPoint<Row>(
   to = rows.length,
 ): number {
   let low = from;
-  for (let high = to; low < high; ) {
+  for (let high = to; low < high;) {
     const middle = (low + high) >>> 1;
     if (isBefore(rows[middle]!)) low = middle + 1;
     else high = middle;

@@ -39,7 +39,7 @@ export async function moveDocumentToDatabase({ from, id, opened, target }: Move,
   const shown = (version: SyncedRevision) =>
     canUpgrade(id, [version], context) ? upgraded(id, version, context) : version;
   // The original goes only when a node has taken the copy, so no failure loses both.
-  for (let copied: RevisionId | undefined; ; ) {
+  for (let copied: RevisionId | undefined; ;) {
     await Promise.all(from.flush());
     const [original, ...others] = deviceEntryLiveLeaves(source.pages.entry(id));
     if (!original) throw documentNotFoundError(id);

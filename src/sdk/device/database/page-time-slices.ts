@@ -29,7 +29,7 @@ export async function runInBackgroundSlices(work: InterruptibleWork<unknown>, is
   for (;;) {
     await new Promise((resolve) => Object(setTimeout(resolve)).unref?.());
     if (!isWanted()) return;
-    for (const endMs = performance.now() + sliceMs; performance.now() < endMs; ) if (work.next().done) return;
+    for (const endMs = performance.now() + sliceMs; performance.now() < endMs;) if (work.next().done) return;
   }
 }
 

@@ -231,7 +231,7 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
   async #follow(): Promise<void> {
     const { nodes, onFault } = this.#options;
     let listening: { readonly url: string | undefined; readonly syncTabSignal: AbortSignal; stop(): void } | undefined;
-    for (let failures = 0; !this.#signal.aborted; ) {
+    for (let failures = 0; !this.#signal.aborted;) {
       let outcome: 'settled' | 'unsettled' | 'failed' | 'refused' | 'outdated';
       const isAsked = this.#isRefreshRequested || !this.#hasFetched;
       this.#isRefreshRequested = false;

@@ -87,7 +87,7 @@ async function* sourcesFrom(
   const numbered = (name: string) => [databases.has(name) ? databases.numberOf(name) : 0, name] as const;
   const names = new Map(await mapInTimeSlices(allDatabasesTenant, databases.names(), numbered));
   const first = databaseNumberOfKey(start) ?? (Buffer.compare(start, allDatabasesEnd) < 0 ? 0 : 0xffff_ffff);
-  for (let number = await usedNumberFrom(store, first); number !== undefined; ) {
+  for (let number = await usedNumberFrom(store, first); number !== undefined;) {
     yield databaseSource(number, names.get(number), place);
     number = names.has(number + 1) ? number + 1 : await usedNumberFrom(store, number + 1);
   }

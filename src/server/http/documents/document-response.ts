@@ -162,7 +162,7 @@ export async function* readAttachmentChunks(
 ): AsyncGenerator<Uint8Array> {
   const throttled = stream.throttle(Math.min(end - start, contentChunkBytes));
   if (throttled !== undefined) await throttled;
-  for (let [replica, at] = [database, start]; ; ) {
+  for (let [replica, at] = [database, start]; ;) {
     try {
       for await (const chunk of replica.readBlob(blob, { start: at, end })) {
         at += chunk.length;

@@ -178,8 +178,7 @@ async function writeLocalList({ stream, database }: DocumentResponseContext, wan
 }
 
 type LocalRow =
-  | { readonly id: string; readonly revision: string; readonly body: Uint8Array }
-  | { readonly missing: string };
+  { readonly id: string; readonly revision: string; readonly body: Uint8Array } | { readonly missing: string };
 
 async function* localRows(
   database: Database,

@@ -86,9 +86,7 @@ export type RequestForwardingResult =
  * the other node asks for it.
  */
 export type RequestForwardingTimeout =
-  | 'always'
-  | { readonly whileLeading: LeadershipServices }
-  | { readonly answerMsMax: number };
+  'always' | { readonly whileLeading: LeadershipServices } | { readonly answerMsMax: number };
 
 export interface RequestForwarder {
   /**

@@ -96,7 +96,7 @@ describe.each(['HTTP', 'HTTPS', 'HTTP beside HTTPS'])('over %s', (protocol) => {
     let tick = 0;
     const takeSlowly = () => {
       ticks.push(tick);
-      for (const end = performance.now() + 30; performance.now() < end; );
+      for (const end = performance.now() + 30; performance.now() < end;);
     };
     const clients = [];
     while (clients.length < 8) {

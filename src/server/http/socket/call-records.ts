@@ -16,7 +16,7 @@ export interface SocketCallRecord {
 /** @throws SyntaxError with a message that fits into a close frame */
 export function parseSocketCallRecords(bytes: Buffer): SocketCallRecord[] {
   const records: SocketCallRecord[] = [];
-  for (let start = 0; start <= bytes.length; ) {
+  for (let start = 0; start <= bytes.length;) {
     if (records.length === callsMax) throw new SyntaxError(`A message has at most ${callsMax} records.`);
     const middle = bytes.indexOf(separatorByte, start);
     if (middle < 0) throw new SyntaxError('A record needs a head, the byte 0x1E, and a body.');

@@ -78,7 +78,7 @@ export class CachedIndexRows {
   ): Promise<string[] | undefined> {
     let [from, to] = [textOf(range.from), textOf(range.to)];
     const page: string[] = [];
-    for (let bytes = 0; from < to && page.length < limit; ) {
+    for (let bytes = 0; from < to && page.length < limit;) {
       if (bytes > bytesMax) return undefined;
       const start = descending ? to : from;
       const block = this.#blockAt(start, descending) ?? (await this.#load(start, descending));

@@ -265,7 +265,7 @@ export class IndexRowStore<Header> {
     const refreshed: IndexRowSpan[] = [];
     let rows = 0;
     const isEnough = () => rows >= rowsMax || (rows > 0 && performance.now() > endsAt);
-    for (let at = 0; at < all.length; ) {
+    for (let at = 0; at < all.length;) {
       const span = all[at]!;
       if (isFresh(span) || isEnough()) {
         refreshed.push(span);

@@ -33,7 +33,7 @@ export async function scheduleHistoryJob<Name extends HistoryJobName>(
   { extraWeight = 0, onBegin, signal }: HistoryJobOptions = {},
 ): Promise<Exclude<MergeJobResult<Name>, MergeNeedsAncestorsResult>> {
   const { digest } = database.applySettings();
-  for (let { needed } = request; ; ) {
+  for (let { needed } = request; ;) {
     const input = database.preview((batch) =>
       buildConflictMergeInput(documentHistoryInWriteBatch(batch, head, digest), { ...request, needed }),
     );

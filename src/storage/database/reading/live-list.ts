@@ -255,7 +255,7 @@ export class LiveDocumentList {
     keyAt: (at: number) => Uint8Array,
     onLost?: StoreScanOptions['onLost'],
   ): Chunks {
-    for (let at = 0; at < count; ) {
+    for (let at = 0; at < count;) {
       if (at > 0) await this.#pause();
       const entries: StoreEntry[] = [];
       const end = Math.min(count, at + Math.min(at + chunkEntriesFirst, chunkEntriesMax));

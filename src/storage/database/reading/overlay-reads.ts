@@ -79,7 +79,7 @@ function* buildReader(
   assert(batch.leaderless !== undefined, 'only leaderless databases join the answers of replicas');
   prepare(batch);
   const unresolved = new Set<string>();
-  for (let joined = 0; joined < revisions.length; ) {
+  for (let joined = 0; joined < revisions.length;) {
     if (joined > 0) yield;
     const part = batch.leaderless.withResolutionDeferred(() =>
       Array.from(takeUntilBatchFull(batch, revisions.slice(joined)), (one) =>

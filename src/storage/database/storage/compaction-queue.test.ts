@@ -78,7 +78,7 @@ class Node {
   async pass(ms: number): Promise<void> {
     for (const step of [ms, 1_000, 1_000, 1_000]) {
       this.clock.jump(step);
-      for (let [before, quietTicks] = [-1, 0]; quietTicks < 4; ) {
+      for (let [before, quietTicks] = [-1, 0]; quietTicks < 4;) {
         await new Promise((resolve) => setImmediate(resolve));
         const done = this.work.reads + this.work.commits;
         [before, quietTicks] = [done, done === before ? quietTicks + 1 : 0];

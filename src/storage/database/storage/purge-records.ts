@@ -167,7 +167,7 @@ export function readReplicatedPurges(
 
 /** All purges that the replica remembers, in pages. */
 export function* readAllPurges(source: PurgeRecordSource, limit: number): Generator<readonly ReplicatedPurge[]> {
-  for (let after: string | undefined, hasMore = source.purgeSequence > 0; hasMore; ) {
+  for (let after: string | undefined, hasMore = source.purgeSequence > 0; hasMore;) {
     const page = readReplicatedPurges(source, after, limit);
     if (page.purges.length > 0) yield page.purges;
     [after, hasMore] = [page.through, page.hasMore];

@@ -646,7 +646,7 @@ export function createAncestorAttachmentFinder(
   const unread = storedAncestors(head, path);
   const read = new Map<string, { readonly stub: AttachmentStub; readonly isOfAncestor: boolean }[]>();
   return ({ digest, name, revpos }) => {
-    for (let tried = 0; ; ) {
+    for (let tried = 0; ;) {
       const candidates = read.get(name) ?? [];
       for (; tried < candidates.length; tried++) {
         const { isOfAncestor, stub } = candidates[tried]!;

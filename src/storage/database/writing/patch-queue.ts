@@ -61,7 +61,7 @@ export class PatchQueue {
 
   async #drain(id: string, queue: Set<WaitingPatch>): Promise<void> {
     this.#waiting.set(id, queue);
-    for (let patchesMax = roundPatchesMax; queue.size > 0; ) {
+    for (let patchesMax = roundPatchesMax; queue.size > 0;) {
       try {
         await this.#writePath.whenCommitted?.([id]);
         const end = await this.#runRound(id, queue, this.#nextRound(queue, patchesMax));

@@ -56,7 +56,7 @@ export class BucketAdminClient {
   }
 
   async *objects(): AsyncGenerator<readonly ListedObject[]> {
-    for (let after = ''; ; ) {
+    for (let after = ''; ;) {
       const { objects } = await this.#call<{ objects: ListedObject[] }>(`/objects?after=${encodeURIComponent(after)}`);
       if (objects.length === 0) return;
       yield objects;

@@ -75,7 +75,7 @@ async function mergeIntoFile(pieces: readonly PieceOpener[], file: FileHandle): 
 
 /** A stream would close the file, which other ranges still need. */
 async function* readRange(file: FileHandle, start: number, end: number): AsyncGenerator<Uint8Array> {
-  for (let position = start; position < end; ) {
+  for (let position = start; position < end;) {
     const { buffer, bytesRead } = await file.read(Buffer.alloc(Math.min(chunkBytes, end - position)), { position });
     assert(bytesRead > 0, 'a file without a name keeps its length');
     position += bytesRead;

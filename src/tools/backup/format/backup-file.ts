@@ -75,7 +75,7 @@ export async function* readBackupFileLines(file: RereadableBackupFile): AsyncGen
 
 /** A stream of the handle would close it, and the file would be gone before the next reading. */
 async function* chunksOf(file: FileHandle, end: number): AsyncGenerator<Uint8Array> {
-  for (let position = 0; position < end; ) {
+  for (let position = 0; position < end;) {
     const chunk = Buffer.allocUnsafe(Math.min(chunkBytes, end - position));
     const { bytesRead } = await file.read(chunk, 0, chunk.length, position);
     if (bytesRead === 0) return;

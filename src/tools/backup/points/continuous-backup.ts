@@ -27,8 +27,7 @@ export interface ContinuousBackupOptions extends Omit<PointWriterOptions, 'mayDe
  * state. An `idle` expiry waits for nothing else, and a `scheduled` one also runs once the cutoff has reached `cutoffMs`.
  */
 type ExpiryState =
-  | { readonly kind: 'due' | 'running' | 'idle' }
-  | { readonly kind: 'scheduled'; readonly cutoffMs: number };
+  { readonly kind: 'due' | 'running' | 'idle' } | { readonly kind: 'scheduled'; readonly cutoffMs: number };
 
 export class ContinuousBackup {
   readonly #options: ContinuousBackupOptions;

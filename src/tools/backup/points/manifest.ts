@@ -22,8 +22,7 @@ export type PointDataRange = readonly [offset: number, bytes: number, checksum: 
 
 /** A small table lies in the manifest, and a large one in the data. */
 export type PointTable<Row> =
-  | { readonly rows: readonly Row[] }
-  | { readonly count: number; readonly blocks: readonly PointDataRange[] };
+  { readonly rows: readonly Row[] } | { readonly count: number; readonly blocks: readonly PointDataRange[] };
 
 export type PointIndexRow =
   | readonly [database: string, extent: PieceExtent, position: string, range: PointDataRange]

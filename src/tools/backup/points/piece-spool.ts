@@ -87,7 +87,7 @@ async function download(
   await forEachConcurrently(parts, pointReadsAtOnce, async ({ part, run }) => {
     const bytes = await readPointObjectPart(store, run.manifest, part, request);
     const position = run.spoolOffset + part.offset - run.start;
-    for (let at = 0; at < bytes.length; ) at += writeSync(file, bytes, at, bytes.length - at, position + at);
+    for (let at = 0; at < bytes.length;) at += writeSync(file, bytes, at, bytes.length - at, position + at);
     done += 1;
     if (done % 10 === 0)
       progress.show(`Reading the point: ${formatCount(done)} of ${formatCount(parts.length)} ranges`);

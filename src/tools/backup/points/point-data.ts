@@ -122,7 +122,7 @@ export interface PointObjectPart extends ObjectByteRange {
 /** The ranges of objects that make up a range of the point's data. */
 export function objectPartsOfRange(manifest: PointManifest, { end, start }: ObjectByteRange): PointObjectPart[] {
   const parts: PointObjectPart[] = [];
-  for (let offset = start; offset < end; ) {
+  for (let offset = start; offset < end;) {
     const objectBytes = manifest.objects[0]![0];
     const [index, from] = [Math.floor(offset / objectBytes), offset % objectBytes];
     const to = Math.min(objectBytes, from + end - offset);
@@ -180,7 +180,7 @@ export function createPointFrameReader() {
 
 /** The lines of a range whose checksum is right. One frame is in memory at a time. */
 export function* linesOfFrames(read: (offset: number, bytes: number) => Buffer, length: number): Generator<string> {
-  for (let offset = 0; offset < length; ) {
+  for (let offset = 0; offset < length;) {
     const bytes = read(offset, frameHeaderBytes).readUInt32BE();
     yield* inflateRawSync(read(offset + frameHeaderBytes, bytes))
       .toString()

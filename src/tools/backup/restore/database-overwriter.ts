@@ -168,7 +168,7 @@ export class DatabaseOverwriter {
     range: { readonly after: string; readonly through: string | undefined },
     stays: (id: string) => boolean,
   ): Promise<void> {
-    for (let after: string | undefined = range.after; after !== undefined && after !== range.through; ) {
+    for (let after: string | undefined = range.after; after !== undefined && after !== range.through;) {
       const { ids }: { readonly ids: readonly string[] } = await this.#requests.compare({ ...range, after });
       await this.#overwrite(ids.filter((id) => !stays(id)).map((id) => ({ id, leaves: [] })));
       after = ids.at(-1);

@@ -117,7 +117,7 @@ export class RestoreRequestSender {
 
   async #putPieces(content: Blob): Promise<readonly string[]> {
     const pieces: string[] = [];
-    for (let at = 0; at < content.size; ) {
+    for (let at = 0; at < content.size;) {
       const piece = content.slice(at, at + this.#pieceBytes, 'application/octet-stream');
       try {
         pieces.push((await this.#call<{ readonly piece: string }>('PUT', piece)).piece);

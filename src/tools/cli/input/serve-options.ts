@@ -153,8 +153,7 @@ export interface ServeOptionSources {
 }
 
 export type ParsedServeOptions =
-  | { readonly kind: 'help' }
-  | { readonly kind: 'options'; readonly options: NodeOptions };
+  { readonly kind: 'help' } | { readonly kind: 'options'; readonly options: NodeOptions };
 
 type Settings = { readonly [Name in ServeFlag]?: readonly string[] };
 interface FileSettings {

@@ -25,7 +25,7 @@ function lead(
     return difference === 'silent' ? [] : [[node, { ...ready, ...difference }]];
   };
   const steps = leadStrategySwitch();
-  for (let step = steps.next(); step.done !== true && now < 20 * minuteMs; ) {
+  for (let step = steps.next(); step.done !== true && now < 20 * minuteMs;) {
     const effect = step.value;
     if (effect.kind === 'look') {
       now += effect.afterMs;

@@ -85,8 +85,7 @@ export type StrategySwitchEffect<To extends ReplicationStrategyAndOwners> =
 
 /** `gap`: a replica was left out, and the others are equal. */
 export type ComparisonOutcome =
-  | { readonly kind: 'equal' }
-  | { readonly kind: 'differ' | 'gap'; readonly reason: string };
+  { readonly kind: 'equal' } | { readonly kind: 'differ' | 'gap'; readonly reason: string };
 
 export interface StrategySwitchEffectResults<To extends ReplicationStrategyAndOwners> {
   /** Undefined: the switch is over, or this node does not lead any more. */
