@@ -1,4 +1,4 @@
-FROM node:22-slim AS build
+FROM node:26-slim AS build
 WORKDIR /opt/tercet
 COPY . .
 RUN npm ci --ignore-scripts --no-audit --no-fund
@@ -11,7 +11,7 @@ RUN mkdir -p image/bin image/examples \
   && chmod +x image/dist/src/main.js \
   && ln -s ../dist/src/main.js image/bin/tercet
 
-FROM node:22-slim
+FROM node:26-slim
 COPY --from=build /opt/tercet/image /opt/tercet
 ENV PATH=/opt/tercet/bin:$PATH TERCET_LISTEN=0.0.0.0:5984 TERCET_DATA=/data
 WORKDIR /data

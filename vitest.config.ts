@@ -9,7 +9,10 @@ import { testFiles } from './test/runner/source-files.ts';
 const root = fileURLToPath(new URL('.', import.meta.url))
   .replaceAll('\\', '/')
   .replace(/[^\w/]/g, '\\$&');
-/** The modules that Node loads by itself; see test/runner/native-modules.ts. */
+/**
+ * Node loads the code under test by itself, as it does in production. Vitest's own loader turns each use of an import into the call of a
+ * getter, which costs the simulator a fifth of its processor time. So `vi.mock` cannot replace a module of `src/`.
+ */
 const nativeModules = new RegExp(`^${root}(src|simulation)/(?!.*\\.test\\.ts$).*\\.ts$`);
 
 export default defineConfig(({ mode }) => {
@@ -29,11 +32,9 @@ export default defineConfig(({ mode }) => {
       execArgv: isLong ? [] : ['--no-turbo-inlining'],
       setupFiles: [
         'test/runner/watchdog.ts',
-        'test/runner/native-modules.ts',
         'test/runner/compiled-threads.ts',
         'test/runner/seeded-cases.ts',
         'test/runner/processor-time.ts',
-        'test/runner/async-contexts.ts',
         'test/runner/whole-nodes-timeout.ts',
         ...(jobsWithOnlyNodeAndGit.includes(job) ? ['test/runner/clean-worker.ts'] : []),
       ],

@@ -52,8 +52,7 @@ export async function stopProcess(child: ChildProcess): Promise<void> {
 /** Starts one of this folder's clients in a process of its own. */
 export function startClient(file: string, nodeFlags: readonly string[] = []): ChildProcess {
   const path = fileURLToPath(new URL(file, import.meta.url));
-  const execArgv = ['--import', 'tsx', ...nodeFlags];
-  return remember(fork(path, { execArgv, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] }));
+  return remember(fork(path, { execArgv: [...nodeFlags], stdio: ['ignore', 'inherit', 'inherit', 'ipc'] }));
 }
 
 export function askClient<Result>(child: ChildProcess, job: object): Promise<Result> {

@@ -42,7 +42,8 @@ function isBuilt(target, digest) {
 
 function runVite(cwd, target) {
   const vite = join(root, 'node_modules', 'vite', 'bin', 'vite.js');
-  const parameters = ['build', '--outDir', target, '--emptyOutDir', '--logLevel', 'warn'];
+  // Vite allows one build of a project at a time. These builds cannot collide, because each has its own target.
+  const parameters = ['build', '--outDir', target, '--emptyOutDir', '--bypass-lock', '--logLevel', 'warn'];
   const { status } = spawnSync(process.execPath, [vite, ...parameters], {
     cwd,
     stdio: ['ignore', 2, 2],

@@ -8,7 +8,7 @@ const main = new URL('../dist/src/main.js', import.meta.url);
 const manifest = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8'));
 const needed = manifest.engines.node.replace('>=', '');
 
-if (isOlder(process.versions.node, needed)) {
+if (Number.parseInt(process.versions.node, 10) < Number(needed)) {
   end(`this is Node ${process.versions.node}, and Tercet needs Node ${needed} or newer.`);
 } else if (existsSync(main)) {
   import(main);
@@ -16,12 +16,6 @@ if (isOlder(process.versions.node, needed)) {
   end('npm installed this package without building it: install it again with --ignore-scripts=false.');
 } else {
   end('nothing is built yet: run "npm start" or "npm run build" first.');
-}
-
-function isOlder(version, than) {
-  const [major, minor] = version.split('.').map(Number);
-  const [majorNeeded, minorNeeded] = than.split('.').map(Number);
-  return major < majorNeeded || (major === majorNeeded && minor < minorNeeded);
 }
 
 function end(message) {

@@ -25,7 +25,7 @@ export async function runInJobs(
   const failed: SeedReport[] = [];
   let next = firstSeed;
   const work = async (): Promise<void> => {
-    const job = fork(program, { execArgv: ['--import', 'tsx'] });
+    const job = fork(program, { execArgv: [] });
     try {
       while (next < end && failed.length === 0) {
         const report = await answerOf(job, { options, seed: next++ });

@@ -7,7 +7,6 @@ import type { PerUserDatabaseOptions } from './core/config/per-user-settings.ts'
 import type { ClusterStatusResponse } from './core/overview/status-responses.ts';
 import { findFreePorts } from './core/runtime/free-ports.ts';
 import { openNode, type TercetNode } from './node.ts';
-import { cloneKeyPairForSafeExport } from './server/access/key-pair.ts';
 import { createRunningNodeClient } from './tools/admin/running-node-client.ts';
 
 export interface TestClusterOptions
@@ -105,7 +104,7 @@ export function testProvider(
   label = 'test',
   { claims: required, issuer = `urn:tercet:${label}` }: Partial<Pick<ProviderOptions, 'claims' | 'issuer'>> = {},
 ): TestProvider {
-  const { privateKey, publicKey } = cloneKeyPairForSafeExport(generateKeyPairSync('ed25519'));
+  const { privateKey, publicKey } = generateKeyPairSync('ed25519');
   const [iss, audience] = [[issuer].flat()[0], 'tercet'];
   const keys = { keys: [publicKey.export({ format: 'jwk' })] };
   const encode = (part: object) => Buffer.from(JSON.stringify(part)).toString('base64url');

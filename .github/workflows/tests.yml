@@ -32,7 +32,7 @@ jobs:
     timeout-minutes: ${{ (github.event_name == 'schedule' || inputs.long) && 240 || 40 }}
     container:
       # .ci/run installs the packages of Debian. Tests kill processes and open many sockets, and one job mounts small disks.
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --init --shm-size 2g --ulimit nofile=65536 ${{ matrix.job == 'processes' && '--cap-add SYS_ADMIN --security-opt apparmor=unconfined' || '' }}
     steps:
       - uses: actions/checkout@v4

@@ -40,7 +40,7 @@ class MeasuredNode {
   constructor(settings: BenchSettings, at: { port: number; directory: string; kind: Kind }) {
     this.#settings = settings;
     this.#port = at.port;
-    const parameters = ['--import', 'tsx', nodeFile, String(at.port), at.directory, at.kind];
+    const parameters = [nodeFile, String(at.port), at.directory, at.kind];
     this.#process = startProcess(process.execPath, parameters, {});
   }
 

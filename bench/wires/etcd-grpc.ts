@@ -57,7 +57,7 @@ class Channel {
 
   constructor({ host, port }: HostAndPort) {
     this.#socket = connect({ host, port, noDelay: true });
-    this.#socket.on('data', (bytes) => this.#receive(bytes));
+    this.#socket.on('data', (bytes: Buffer) => this.#receive(bytes));
     this.#socket.on('error', (error) => this.#fail(error));
     this.#socket.on('close', () => this.#fail(new Error('etcd closed the connection')));
     const windowForAllResponses = frame(types.windowUpdate, flags.none, 0, uint32(0x7f00_0000));

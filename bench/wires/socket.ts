@@ -14,7 +14,7 @@ export class AnsweringSocket {
   private constructor(socket: Socket, measure: Measure) {
     this.#socket = socket;
     this.#measure = measure;
-    socket.on('data', (bytes) => this.#receive(bytes));
+    socket.on('data', (bytes: Buffer) => this.#receive(bytes));
     socket.on('error', (error) => this.#fail(error));
     socket.on('close', () => this.#fail(new Error('the other side closed the connection')));
   }

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type Chart, causesOf } from './chart.ts';
 import { foldedScale } from './scale.ts';
@@ -21,9 +21,9 @@ describe('the folded scale', () => {
     expect(foldedScale(chartOf([0, 1], [1, 5_000], [5_001, 4_999])).shareOf(1)).toBeGreaterThan(0.15);
   });
 
-  it('keeps the order of times, and finds each time again', () => {
+  it('keeps the order of times, and finds each time again', async () => {
     const time = fc.nat(9_999);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(time, time)), time, (flights, at) => {
         const { shareOf, timeOf } = foldedScale(chartOf(...flights));
         expect(shareOf(at + 1)).toBeGreaterThan(shareOf(at));

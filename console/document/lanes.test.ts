@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { layOut } from './lanes.ts';
 
@@ -13,9 +13,9 @@ test('a hundred sides of one parent need three lanes', () => {
   expect(Math.max(...layOut(graphOf([...Array(100).fill([100]), []])).lanes)).toBe(2);
 });
 
-test('no line runs through another revision', () => {
+test('no line runs through another revision', async () => {
   const steps = fc.array(fc.uniqueArray(fc.integer({ min: 1, max: 6 }), { maxLength: 3 }));
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (rows) => {
       const { lanes, lines } = layOut(graphOf(rows.map((each, row) => each.map((step) => row + step))));
       expect(lines).toHaveLength(rows.flat().length);

@@ -1,12 +1,12 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { parseFieldPath, valueAtFieldPath } from '../../src/core/document/json/field-paths.ts';
 import { columnsOf, fieldsAskedBy, fieldsOf } from './columns.ts';
 
-test('each field that is offered leads to a value of the document', () => {
+test('each field that is offered leads to a value of the document', async () => {
   const name = fc.string({ unit: fc.constantFrom('a', '.', '\\', '$', '_', ',', '가'), maxLength: 3 });
   const object = (value: fc.Arbitrary<unknown>) => fc.dictionary(name, value, { maxKeys: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(object(fc.oneof(fc.integer(), object(fc.oneof(fc.integer(), object(fc.integer()))))), (document) => {
       for (const field of fieldsOf([document]))
         expect(valueAtFieldPath(document, parseFieldPath(field)), field).toBeDefined();

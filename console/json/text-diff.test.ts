@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { diffTexts } from './text-diff.ts';
 
-test('the marks of short texts give both texts back', () => {
+test('the marks of short texts give both texts back', async () => {
   const text = fc.string({ unit: 'grapheme' });
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, (before, after) => {
       const without = (kind: string) =>
         diffTexts(before, after)

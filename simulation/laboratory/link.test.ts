@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { playScenario } from '../../test/support/laboratory-runs.ts';
 import { LaboratoryError } from './limits.ts';
@@ -8,9 +8,9 @@ import { replay } from './replay.ts';
 
 const write = (value: string) => ({ kind: 'write', client: 'minsu', node: 'n1', value }) as const;
 
-it('keeps any text, also when a program on the way encodes the commas', () => {
+it('keeps any text, also when a program on the way encodes the commas', async () => {
   const unit = fc.constantFrom(...',_cu%2C&#?=+ \n"<제😀');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit, minLength: 1 }), (text) => {
       const actions = [{ at: 5, action: { ...write(text), document: text, line: 0 } }];
       const link: LabRunLink = {
@@ -61,7 +61,7 @@ it.each([
 it('replays a link in another process, and notices a change of contents alone', async () => {
   const run = await playScenario('no-order', 0, [900, write('Tea')]);
   const link = `http://localhost/_console/#${renderLink({ scenario: 'no-order', story: 0, ...run.choices, fingerprint: run.fingerprint() })}`;
-  const { status, stdout } = spawnSync(process.execPath, ['--import', 'tsx', 'simulation/main.ts', '--link', link], {
+  const { status, stdout } = spawnSync(process.execPath, ['simulation/main.ts', '--link', link], {
     encoding: 'utf8',
   });
   expect(stdout).toMatch(/minsu +write ok +"Tea"/);

@@ -10,7 +10,7 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { CalendarEvent } from '../../examples/calendar/events/event.ts';
 import { occurrencesWithin } from '../../examples/calendar/events/occurrences.ts';
@@ -201,10 +201,10 @@ function play({ repeat, reach }: (typeof kinds)[number], steps: readonly Step[])
   return 'joined';
 }
 
-test('changes on three devices end in one series with all of them, or in a question', () => {
+test('changes on three devices end in one series with all of them, or in a question', async () => {
   const ends = { joined: 0, asked: 0 };
   const steps = fc.array(step, { minLength: 2, maxLength: 14, size: 'max' });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...kinds), steps, (kind, all) => {
       ends[play(kind, all)] += 1;
     }),

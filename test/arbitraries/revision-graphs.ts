@@ -1,6 +1,6 @@
 /** Random histories of one document, and what replicas may know of them. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   compareRevisions,
   formatRevisionId,

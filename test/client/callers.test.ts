@@ -2,7 +2,7 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { setImmediate as nextTick } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { connect, type Database, type TokenSource } from '../../src/sdk/client/client.ts';
@@ -99,7 +99,7 @@ it('gives each of many concurrent callers the outcome and the authorship that it
   const clients = [await opened(remote.name), await opened(remote.name)];
   let runs = 0;
   const crowds = fc.array(steps, { minLength: 2, maxLength: 16, size: 'max' });
-  const property = fc.asyncProperty(crowds, fc.nat(2), async (crowd, failures) => {
+  const property = fc.property(crowds, fc.nat(2), async (crowd, failures) => {
     const run = runs++;
     clients[0]!.line.failures = failures;
     const outcomes = crowd.map(async ({ call, client, kept, name, renews, ticks }, at) => {

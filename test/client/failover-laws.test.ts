@@ -1,6 +1,6 @@
 /** The laws of failover: for the decision alone, and for whole calls of the client and the device at nodes that fail in any order. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { connect, NoAnswerError, RequestError, TercetError } from '../../src/sdk/client/client.ts';
 import { decideRetry, type RetryState } from '../../src/sdk/client/requests/failover.ts';
@@ -98,7 +98,7 @@ it.each<[string, string, (urls: string[], fetch: typeof globalThis.fetch) => Pro
 ])('%s at %s counts at most once, and its error tells the truth', async (_, vendor, write) => {
   const scripts = fc.array(fc.constantFrom(...(Object.keys(fates) as Fate[])), { maxLength: 6 });
   vi.useFakeTimers();
-  const law = fc.asyncProperty(fc.integer({ min: 1, max: 3 }), scripts, async (nodes, script) => {
+  const law = fc.property(fc.integer({ min: 1, max: 3 }), scripts, async (nodes, script) => {
     const writes = new Set<unknown>();
     let sent = 0;
     const outcome = write(urlsOf(nodes), async (_url, { headers, method = 'GET' } = {}) => {

@@ -1,6 +1,6 @@
 /** Values that JSON cannot hold, in the calls of the client and the device. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { connect, connectReplicas, ExactNumber, SchemaError } from '../../src/sdk/client/client.ts';
@@ -34,8 +34,8 @@ it.each([
   );
 });
 
-it('lets all JSON pass, and values that have a JSON of their own', () => {
-  fc.assert(fc.property(fc.jsonValue(), (value) => checkDocumentIsJson({ value })));
+it('lets all JSON pass, and values that have a JSON of their own', async () => {
+  await fc.assert(fc.property(fc.jsonValue(), (value) => checkDocumentIsJson({ value })));
   const cycle: Record<string, unknown> = {};
   const values = [new Date(), new URL('http://localhost'), Buffer.of(1), new ExactNumber('1e999'), Object('a')];
   checkDocumentIsJson({ values, card: new Card(), none: undefined, bare: Object.create(null), toJSON: 'a field' });

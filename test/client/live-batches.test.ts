@@ -1,6 +1,6 @@
 /** Live feeds and live queries that get their changes in the batches of `_news`. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { systemClock } from '../../src/core/runtime/system-clock.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
@@ -100,10 +100,10 @@ describe('the inbox of a feed', () => {
       at >= from && log.lastIndexOf(id, to - 1) === at ? { seq: `${at + 1}-${feed}`, id: `${id}` } : [],
     );
 
-  it('gives the rows of `_changes` from the position of the feed, or nothing after a gap', () => {
+  it('gives the rows of `_changes` from the position of the feed, or nothing after a gap', async () => {
     const place = fc.nat(12);
     const logs = fc.array(fc.nat(4), { minLength: 12, maxLength: 12 });
-    fc.assert(
+    await fc.assert(
       fc.property(logs, place, fc.array(fc.tuple(place, place), { maxLength: 4 }), (log, since, ranges) => {
         const inbox = new BatchInbox();
         let end: number | undefined = since;
@@ -407,7 +407,7 @@ it('keeps its laws under random edits, indexes and delays', async () => {
   const other = fc.record({ kind: fc.constantFrom('remove', 'conflict', 'index', 'hold'), id });
   const steps = fc.array(fc.oneof({ arbitrary: edit, weight: 4 }, other), { minLength: 20, maxLength: 20 });
   await fc.assert(
-    fc.asyncProperty(steps, async (script) => {
+    fc.property(steps, async (script) => {
       const { call, cards, close, connected, follow, hold, name, seen } = await openBoard();
       for (const fields of [['list', 'rank'], ['rank', 'n'], ['rank']]) await cards.createIndex(fields);
       await cards.bulk([...'aD'].map((_id) => ({ _id, list: 'open', rank: 1, n: 0 })));

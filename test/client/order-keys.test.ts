@@ -1,6 +1,6 @@
 /** Keys for lists that people reorder, against the orders of nodes, devices, languages and `<`. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, onTestFinished } from 'vitest';
 import { compareCodeUnits } from '../../src/core/query/code-units.ts';
 import { compareCollated } from '../../src/core/query/collation.ts';
@@ -28,10 +28,10 @@ function listOf(count: number, placeIn: (keys: string[]) => number): string[] {
   return keys;
 }
 
-it('keeps any list in order, with runs, removals and people who choose the same place', () => {
+it('keeps any list in order, with runs, removals and people who choose the same place', async () => {
   const kind = fc.constantFrom('down', 'up', 'together', 'remove');
   const step = fc.record({ kind, place: fc.nat(), count: fc.integer({ min: 1, max: 20 }) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
       const keys: string[] = [];
       for (const { count, kind, place } of steps) {
@@ -47,9 +47,9 @@ it('keeps any list in order, with runs, removals and people who choose the same 
   );
 });
 
-it('finds a key between the closest keys, and beyond the outermost', () => {
+it('finds a key between the closest keys, and beyond the outermost', async () => {
   const key = fc.stringMatching(/^(b{0,30}|w{0,30})[bcw]{0,3}[cw]$/);
-  fc.assert(
+  await fc.assert(
     fc.property(key, key, (one, other) => {
       fc.pre(one !== other);
       const [low, high] = [one, other].sort() as [string, string];

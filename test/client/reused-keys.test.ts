@@ -3,7 +3,7 @@
  * never answered as done without its effect.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { type Database, RequestError, type Written } from '../../src/sdk/client/client.ts';
@@ -86,7 +86,7 @@ it.each(['single-leader', 'multi-leader', 'leaderless'] as const)(
   async (strategy) => {
     const kinds = Object.keys(writes).filter((kind) => kind !== 'transaction' || strategy === 'single-leader');
     const requests = fc.array(fc.tuple(ids, fc.integer({ min: 1, max: 2 })), { minLength: 4, maxLength: 6 });
-    const law = fc.asyncProperty(fc.constantFrom(...kinds), requests, async (kind, drawn) => {
+    const law = fc.property(fc.constantFrom(...kinds), requests, async (kind, drawn) => {
       const { items, name } = await scene.database({ strategy });
       const first = await items.bulk(
         ['anna', 'ben', 'source-1', 'source-2'].map((_id) => ({ _id, n: Number(_id.at(-1)) || 0 })),
@@ -117,7 +117,7 @@ it.each(['single-leader', 'multi-leader', 'leaderless'] as const)(
 
 it('counts the update of each document and the transaction once, in any order and at the same time', async () => {
   const call = fc.tuple(fc.constantFrom('anna', 'ben', 'cleo', 'transact'), fc.integer({ min: 1, max: 9 }));
-  const law = fc.asyncProperty(fc.array(fc.array(call, { maxLength: 4 }), { maxLength: 3 }), async (rounds) => {
+  const law = fc.property(fc.array(fc.array(call, { maxLength: 4 }), { maxLength: 3 }), async (rounds) => {
     const { items, name } = await scene.database();
     for (const round of rounds)
       await Promise.all(

@@ -1,6 +1,6 @@
 /** Calls of one moment share a request, and each still ends as it would alone. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import {
@@ -223,7 +223,7 @@ it('ends random calls of one moment as single requests in their order end', asyn
   );
   const faults = fc.constantFrom(undefined, undefined, 'lost' as const, 'busy' as const, 'old node' as const);
   const calls = fc.array(randomCall, { minLength: 4, maxLength: 12 });
-  const property = fc.asyncProperty(calls, strategies, faults, async (all, settings, requestedFault) => {
+  const property = fc.property(calls, strategies, faults, async (all, settings, requestedFault) => {
     // Only a single leader tells a conflict from a lost answer. A retry lets later writes of an id pass, with single requests too.
     const fault = settings.strategy === 'single-leader' ? requestedFault : undefined;
     const made = all.filter(({ id }, at) => !fault || all.findIndex((call) => call.id === id) === at);

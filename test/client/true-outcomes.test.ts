@@ -1,6 +1,6 @@
 /** The law: after an attempt that was stored, no error says `did_not_happen`, whatever has become of the document meanwhile. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { TercetNode } from '../../src/node.ts';
 import { ConflictError, connect, type Database, type Settings, TercetError } from '../../src/sdk/client/client.ts';
@@ -82,7 +82,7 @@ it('never says of a stored write that it did not happen', async () => {
     write: fc.constantFrom(...(Object.keys(writes) as (keyof typeof writes)[])),
     meanwhile: fc.shuffledSubarray(['edit', 'purge', 'compaction', 'stemming'] as const, { maxLength: 2 }),
   });
-  const law = fc.asyncProperty(cases, async ({ at, meanwhile, strategy, write }) => {
+  const law = fc.property(cases, async ({ at, meanwhile, strategy, write }) => {
     const { clientWith } = await interrupted(cluster.nodes[at]!, { strategy }, true);
     const [end] = await Promise.allSettled([writes[write](clientWith(meanwhile))]);
     if (end.status === 'fulfilled') return;

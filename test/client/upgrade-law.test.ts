@@ -3,7 +3,7 @@
  * as they do on an upgraded one. So the part of the upgrade that a client has to store is nobody's edit.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { buildDocumentFromFieldPaths } from '../../src/core/document/json/field-paths.ts';
 import { noNetwork, RuledWorld, strategies } from '../device/ruled-world.ts';
@@ -97,7 +97,7 @@ async function sidesAfter({ paths, upgrade }: Change, first: Fields, story: Stor
 describe.each(Object.keys(changes))('an upgrade that %s', (name) => {
   it('changes nothing in how two edits of version 2 end', { timeout: sizeOfRun(120_000, 1_200_000) }, () =>
     fc.assert(
-      fc.asyncProperty(stories, async (story) => {
+      fc.property(stories, async (story) => {
         const change = changes[name]!;
         const upgraded = await sidesAfter(change, change.upgrade(change.old), story);
         expect(await sidesAfter(change, change.old, story)).toEqual(upgraded);

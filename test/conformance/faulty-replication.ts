@@ -5,7 +5,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect } from 'vitest';
 import type { Clock } from '../../src/core/runtime/ports.ts';
 import { systemClock } from '../../src/core/runtime/system-clock.ts';

@@ -4,7 +4,7 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { toBase64 } from 'lib0/buffer';
 import { afterEach, expect, it, vi } from 'vitest';
 import { encodeStateAsUpdate, mergeUpdates, type Text } from 'yjs';
@@ -83,12 +83,12 @@ it.each(['the same', 'another'])(
   { timeout: 60_000 + numRuns * 2_000 },
   async (where) => {
     const [here, there] = await openTwo({ limits });
-    const story = fc.asyncProperty(strokes, strokes, async (...changes) => {
+    const story = fc.property(strokes, strokes, async (first, second) => {
       const id = randomUUID();
       const [writer, watcher] = [here.edit(id), (where === 'another' ? there : here).edit(id)];
       await heard(watcher, writer);
       writer.text.insert(0, 'toast '.repeat(words));
-      for (const each of changes) {
+      for (const each of [first, second]) {
         change(writer.text, each);
         const wanted = lettersOf(writer.text);
         await expect.poll(() => lettersOf(watcher.text), soon).toBe(wanted);
@@ -157,7 +157,7 @@ it('a write over HTTP keeps the formats, and a new word gets that of the one tha
     isShort: fc.boolean(),
     fate: fc.constantFrom('kept', 'replaced', 'deleted'),
   });
-  const story = fc.asyncProperty(fc.array(word, { minLength: 1, maxLength: 12 }), async (all) => {
+  const story = fc.property(fc.array(word, { minLength: 1, maxLength: 12 }), async (all) => {
     const [id, before, after] = [randomUUID(), createEmptyYjsDoc(), createEmptyYjsDoc()];
     for (const [at, { attributes, fate, isShort }] of all.entries()) {
       const old = isShort ? String.fromCharCode(97 + at) : `old${at}`;

@@ -1,7 +1,7 @@
 /** Every reader gets a text as it was sent, whichever way it came. A long run tries more stories. */
 
 import { randomUUID } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import {
   createEmptyYjsDoc,
@@ -149,7 +149,7 @@ describe.each(['keep', 'text'] as const)('a text in a database with the rule %s'
       first: fc.constantFrom('put', 'replicate'),
       steps: fc.array(fc.record({ way, splices, hasState: fc.boolean() }), { minLength: 2, maxLength: 8 }),
     });
-    const property = fc.asyncProperty(story, async ({ first, hasPictures, parts, steps }) => {
+    const property = fc.property(story, async ({ first, hasPictures, parts, steps }) => {
       const document = documentIn(world);
       await document[first](hasPictures ? withPictures(parts) : { text: parts.join('') });
       await document.expectText(parts.join(''));
@@ -190,7 +190,7 @@ describe.each(['keep', 'text'] as const)('a text in a database with the rule %s'
       isOpen: fc.boolean(),
       edits: fc.array(edit, { minLength: 2, maxLength: 6 }),
     });
-    const property = fc.asyncProperty(story, async ({ end, first, isOpen, edits }) => {
+    const property = fc.property(story, async ({ end, first, isOpen, edits }) => {
       const document = documentIn(world);
       const lines = ['one', '둘', '三', 'vier', '🖐', 'шесть'].map((name, at) => `L${at} ${name} E${at}${end}`);
       let wanted = lines.join('');

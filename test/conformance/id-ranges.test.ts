@@ -3,7 +3,7 @@
  * gives, in the order in which the selector compares. The ids have the characters that UTF-8 and UTF-16 order differently.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { compileSelector } from '../../src/core/query/selector.ts';
 import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
@@ -77,7 +77,7 @@ test('the ids below U+FFFF include emoji', async () => {
 });
 
 test('the pages of a query on a node are those of a scan', async () => {
-  const property = fc.asyncProperty(query, async ({ isDescending, ...request }) => {
+  const property = fc.property(query, async ({ isDescending, ...request }) => {
     const found = await findAllPages({ ...request, sort: sortOf(isDescending) });
     expect(found).toEqual(scan(request.selector, isDescending).slice(request.skip));
   });
@@ -91,7 +91,7 @@ test.each([false, true])('a union of indexes has the order of a scan, with desce
 
 test('the pages after a bookmark of 0.5.0 keep its order of bytes, with a union of indexes too', async () => {
   const union = { $or: [{ a: 1 }, { b: 2 }] };
-  const property = fc.asyncProperty(query, fc.constantFrom(...ids), fc.nat(4), async (drawn, last, kind) => {
+  const property = fc.property(query, fc.constantFrom(...ids), fc.nat(4), async (drawn, last, kind) => {
     const { isDescending, limit } = drawn;
     const selector = kind === 0 ? union : drawn.selector;
     const compare = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b)) * (isDescending ? -1 : 1);
@@ -126,7 +126,7 @@ describe.each([[['_id']], [['c', '_id']], [['c', '_id', 'a']]])('through the ind
   beforeAll(async () => void (await app.request('POST', '/db/_index', { index: { fields }, ddoc })));
 
   test('the pages of a query are those of a scan', async () => {
-    const property = fc.asyncProperty(query, async ({ isDescending, limit, selector, skip }) => {
+    const property = fc.property(query, async ({ isDescending, limit, selector, skip }) => {
       const found = await findAllPages({ ...through(selector, isDescending), limit, skip });
       expect(found).toEqual(scan(selector, isDescending).slice(skip));
     });
@@ -189,7 +189,7 @@ test('the pages of a query on a device are those of a scan', async () => {
   onTestFinished(() => device.close());
   const replica = device.database('db');
   await replica.bulk(documents);
-  const property = fc.asyncProperty(query, async ({ isDescending, limit, selector }) => {
+  const property = fc.property(query, async ({ isDescending, limit, selector }) => {
     const request = { selector: selector as object, sort: sortOf(isDescending) };
     const { documents: first, next } = await replica.find({ ...request, limit }).page();
     const rest = next === undefined ? [] : await collect(replica.find({ ...request, after: next }));
@@ -205,7 +205,7 @@ test('a range of `_all_docs` is that part of the whole list', async () => {
   };
   const [ascending, descending] = [await list({}), await list({ descending: true })];
   const at = fc.nat(ascending.length - 1);
-  const property = fc.asyncProperty(at, at, fc.boolean(), fc.boolean(), async (one, other, isDescending, hasEnd) => {
+  const property = fc.property(at, at, fc.boolean(), fc.boolean(), async (one, other, isDescending, hasEnd) => {
     const [all, start, end] = [isDescending ? descending : ascending, Math.min(one, other), Math.max(one, other)];
     const range = { startkey: all[start], endkey: all[end], descending: isDescending, inclusive_end: hasEnd };
     expect(await list(range)).toEqual(all.slice(start, end + Number(hasEnd)));

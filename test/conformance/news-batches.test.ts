@@ -1,6 +1,6 @@
 /** The law of the batches of `_news`: each says what `_sync` or `_changes` would have brought, and gives the same position. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { casesOfRun, sizeOfRun } from '../runner/cases.ts';
@@ -123,7 +123,7 @@ test.each(
   }
 
   const rounds = fc.array(fc.array(steps, { minLength: 1, maxLength: 3 }), { minLength: 14, maxLength: 14 });
-  const property = fc.asyncProperty(rounds, async (all) => {
+  const property = fc.property(rounds, async (all) => {
     const name = await createDatabase(query);
     for (const id of ['a', 'b']) await edit(name, id, { n: 1, filler });
     const followers = await Promise.all(

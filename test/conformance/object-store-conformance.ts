@@ -1,7 +1,7 @@
 /** What every object store must do, as src/storage/objects/object-store.ts promises it. */
 
 import { randomBytes } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { hasConditionalWrites } from '../../src/storage/objects/conditional-writes.ts';
 import { type ListedObject, type ObjectStore, objectBytesMax } from '../../src/storage/objects/object-store.ts';
@@ -40,7 +40,7 @@ export function testObjectStore(
   );
 
   test('answers any sequence of calls as a map does, whose values only a store without conditional writes changes', async () => {
-    const law = fc.asyncProperty(fc.array(step, { minLength: 25, maxLength: 40 }), async (steps) => {
+    const law = fc.property(fc.array(step, { minLength: 25, maxLength: 40 }), async (steps) => {
       const [store, model] = [await open(), new Map<string, string>()];
       for (const each of [...steps, { list: '', after: '' }]) {
         if ('put' in each) {

@@ -4,7 +4,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { Doc, encodeStateAsUpdate } from 'yjs';
 import { decodeStoredYjsState } from '../../src/core/document/text/shared-text.ts';
@@ -445,7 +445,7 @@ test('any contested fields come back in their sides, which take a later vote', a
   await ask('PUT /prices', { replication: { strategy: 'multi-leader', fields: { votes: 'counter' } } });
   const [digit, optional] = [fc.integer({ min: 1, max: 2 }), { requiredKeys: [] }];
   const side = fc.record({ price: digit, size: digit, place: fc.record({ row: digit }, optional) }, optional);
-  const conflicts = fc.sample(fc.array(side, { minLength: 3, maxLength: 5 }), { numRuns: 80, seed: 1 });
+  const conflicts = await fc.sample(fc.array(side, { minLength: 3, maxLength: 5 }), { numRuns: 80, seed: 1 });
   const all = () => Promise.all(conflicts.map((_, at) => sidesOf('prices', `${at}`)));
   const contents = async () => (await all()).map((sides) => sides.map(({ _rev, ...content }) => content));
   const docs = conflicts.flatMap((sides, at) => [

@@ -1,7 +1,7 @@
 /** The recipes of the manual against their tables of tokens, and required claims and raised limits in a cluster. */
 
 import { once } from 'node:events';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
@@ -38,7 +38,7 @@ test('a list of values admits exactly the tokens that have one of them, and `not
   const value = fc.constantFrom('a', 'a b', 'b', 'true', '', true, false, 0, 1);
   const claim = fc.oneof(value, fc.array(value, { maxLength: 2 }), fc.constantFrom(undefined, null, { a: 'a' }));
   const values = fc.array(fc.option(value), { minLength: 1, maxLength: 3 });
-  const law = fc.asyncProperty(claim, values, fc.boolean(), async (given, listed, isNegated) => {
+  const law = fc.property(claim, values, fc.boolean(), async (given, listed, isNegated) => {
     const { providers, tokenFor } = testProvider('test', { claims: { '/a/b': isNegated ? { not: listed } : listed } });
     const isAbsent = given === undefined || given === null || JSON.stringify(given) === '[]';
     const has = (one: unknown) =>

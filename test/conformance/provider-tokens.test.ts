@@ -1,7 +1,7 @@
 /** The check of providers' tokens, with a clock that the tests set and a provider on loopback. */
 
 import { createHmac, generateKeyPairSync, subtle } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { limits, type ProviderOptions } from '../../src/core/config/config.ts';
 import { TercetError } from '../../src/core/errors/errors.ts';
@@ -9,7 +9,6 @@ import { type OpenOptions, OptionsError, openNode } from '../../src/node.ts';
 import { parseIdentityProviders } from '../../src/server/access/identity-providers.ts';
 import type { TokenLimits } from '../../src/server/access/jwt-claims.ts';
 import { JwtVerifier } from '../../src/server/access/jwt-verifier.ts';
-import { cloneKeyPairForSafeExport } from '../../src/server/access/key-pair.ts';
 import { readServeCommandOptions } from '../../src/tools/cli/input/serve-options.ts';
 import { openIdentityProvider, type SigningKey, signed, signingKey } from '../network/identity-provider.ts';
 import { TestClock } from '../support/test-clock.ts';
@@ -153,8 +152,8 @@ describe('a token', () => {
   test('with any header and a copied signature is refused, and causes no defect', async () => {
     const { provider, statusOf } = await scene();
     const [, claims, signature] = (await provider.token()).split('.');
-    const fields = fc.dictionary(fc.constantFrom('alg', 'kid', 'b64', 'crit', 'typ', 'jwk'), fc.jsonValue());
-    const law = fc.asyncProperty(fields, fc.nat(signature!.length), async (header, length) => {
+    const fields = fc.dictionary(fc.constantFrom<string>('alg', 'kid', 'b64', 'crit', 'typ', 'jwk'), fc.jsonValue());
+    const law = fc.property(fields, fc.nat(signature!.length), async (header, length) => {
       const head = encode({ kid: provider.keys[0]!.kid, alg: 'ES256', ...header });
       expect([401, 503]).toContain(await statusOf(`${head}.${claims}.${signature!.slice(0, length)}`));
     });
@@ -292,7 +291,7 @@ describe('the keys', () => {
 
   const setOf = (...keys: unknown[]) => Response.json({ keys });
   const { jwk, privateKey } = signingKey();
-  const weak = cloneKeyPairForSafeExport(generateKeyPairSync('rsa', { modulusLength: 1_024 })).publicKey.export({
+  const weak = generateKeyPairSync('rsa', { modulusLength: 1_024 }).publicKey.export({
     format: 'jwk',
   });
   test.each<[string, () => Response | Promise<Response>]>([
@@ -359,7 +358,7 @@ describe('the keys', () => {
       fc.record({ isUp: fc.boolean() }),
       fc.record({ passMs: fc.constantFrom(secondMs, 10 * secondMs, 5 * minuteMs, dayMs / 2) }),
     );
-    const story = fc.asyncProperty(fc.array(step, { minLength: 20, maxLength: 40 }), async (steps) => {
+    const story = fc.property(fc.array(step, { minLength: 20, maxLength: 40 }), async (steps) => {
       const time = new Time();
       const [published, withdrawn] = [new Set([0]), new Set<number>()];
       let [isUp, wasDown] = [true, false];

@@ -3,7 +3,7 @@
  * and another push writes nothing. Documents stay, and a strategy changes only with `--switch`.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { sizeOfRun } from '../runner/cases.ts';
 import { openPushWorld } from './push-world.ts';
@@ -35,7 +35,7 @@ test('a push makes every database match the file, from any state', {
   const { addAccount, as, create, must, push } = await openPushWorld();
   await addAccount('anna', 'root');
   let stories = 0;
-  const story = fc.asyncProperty(fc.array(files, { minLength: 2, maxLength: 4 }), async (versions) => {
+  const story = fc.property(fc.array(files, { minLength: 2, maxLength: 4 }), async (versions) => {
     const name = `story${++stories}`;
     const settingsOf = (database: string) => must('root', `GET /${database}/_replication`);
     /** The model: the strategy and the `n` of each database. */

@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto';
 import type { ServerResponse } from 'node:http';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { TercetNode } from '../../src/node.ts';
 import { type ProxyFault, type ProxyRules, startFaultyProxy } from '../network/faulty-proxy.ts';
@@ -26,11 +26,13 @@ afterAll(async () => {
   await world.close();
 });
 
-describe.each(casesOfRun([0], [1, 2, 3, 4, 5, 6, 7, 8, 9]))('with random faults, round %i', (round) => {
+describe.each(casesOfRun([0], [1, 2, 3, 4, 5, 6, 7, 8, 9]))('with random faults, round %i', async (round) => {
   const kinds = (['push', 'pull', 'remote to remote'] as const).flatMap((direction) =>
     [false, true].map((continuous) => ({ direction, continuous })),
   );
-  const drawn = fc.sample(fc.noBias(anyProxyFaults), (round + 1) * kinds.length).slice(-kinds.length);
+  const drawn = (await fc.sample(fc.noBias(anyProxyFaults), { numRuns: (round + 1) * kinds.length })).slice(
+    -kinds.length,
+  );
 
   test.each(kinds.map((kind, index) => ({ ...kind, faults: drawn[index]! })))(
     'every document arrives or is named, and none is fetched twice: %j',

@@ -110,7 +110,7 @@ export function openWorld(): World {
     startPouchServer: async () => {
       const main = fileURLToPath(new URL('./pouchdb-server-child.ts', import.meta.url));
       const child = fork(main, {
-        execArgv: ['--import', 'tsx'],
+        execArgv: [],
         stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
       });
       closers.push(() => endChild(child));

@@ -1,6 +1,6 @@
 /** The law of the policy for conflicts: a rule makes the same revisions in the write and in the background. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { DatabaseReplicationConfig, ReplicatedRevision } from '../../src/storage/database/model.ts';
 import { leaderlessTestConfig, openTestDatabases, replicatedRevision } from '../support/memory-database.ts';
@@ -40,7 +40,7 @@ it.each<DatabaseReplicationConfig>([{ strategy: 'multi-leader' }, leaderlessTest
   'merges the sides of a $strategy document alike in the write and in the background',
   async (replication) => {
     await fc.assert(
-      fc.asyncProperty(sides, async (drawn) => {
+      fc.property(sides, async (drawn) => {
         const origin = { a: 0, b: 0, c: 0 };
         const revisions = drawn.map(({ fields, isDeletion, ms }, at) => ({
           ...replicatedRevision(

@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import { request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import type { RevisionId } from '../../src/core/document/graph/revision.ts';
@@ -137,7 +137,7 @@ test.each(
     await source.setTemplate('law', { replication });
     await target.setTemplate('law', { replication, bytes_max: 1_000, validate_doc_update: nothing });
     await fc.assert(
-      fc.asyncProperty(cases, async ({ at, isRuled, limit, steps }) => {
+      fc.property(cases, async ({ at, isRuled, limit, steps }) => {
         // A person may create only a few databases in a minute.
         const maker = `maker-${randomBytes(4).toString('hex')}`;
         await source.addAccount(maker);

@@ -1,6 +1,6 @@
 /** Rich texts and documents without a history, at nodes and on devices. text-law.test.ts has their merges in random stories. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { toBase64 } from 'lib0/buffer';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Doc, encodeStateAsUpdate, UndoManager } from 'yjs';
@@ -49,7 +49,7 @@ describe('an open rich text', () => {
     expect(draft.value?.text).toBe('first\nmilk\neggs\na\nb c');
   });
 
-  it('shows the changes between any two versions, and restores each with its formats', () => {
+  it('shows the changes between any two versions, and restores each with its formats', async () => {
     const edit = fc.record({ kind: fc.constantFrom('add', 'drop', 'type', 'cut'), place: fc.nat() });
     const story = fc.property(fc.array(edit, { maxLength: 6 }), fc.nat(), fc.nat(), (edits, one, other) => {
       let text = writePlan(openText('p0'));
@@ -75,7 +75,7 @@ describe('an open rich text', () => {
       text.restore(version);
       expect({ words: text.draft.value?.text, markup: markupOf(text.draft.value) }).toEqual(seen[version]);
     });
-    fc.assert(story, { numRuns: 40 });
+    await fc.assert(story, { numRuns: 40 });
   });
 
   it('names who added and who removed a word', () => {

@@ -1,6 +1,6 @@
 /** The promises of src/storage/store/store.ts as one suite; every implementation runs it. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type {
   KeyValueStore,
@@ -329,7 +329,7 @@ function describeOracle({ store, reopen }: Hand): void {
     const oracle = new Map<string, Uint8Array>();
     const step = fc.record({ batch: fc.array(operation, { maxLength: 12 }), query });
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 8 }), async (steps) => {
+      fc.property(fc.array(step, { minLength: 1, maxLength: 8 }), async (steps) => {
         for (const { batch, query } of steps) {
           await store().commit(batch);
           for (const one of batch) {

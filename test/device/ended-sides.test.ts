@@ -1,6 +1,6 @@
 /** A sender ends or deletes a side in favour of another revision. The law: a node takes that tombstone only with that revision. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { limits } from '../../src/core/config/config.ts';
 import { type RevisionId, revisionDigestOf } from '../../src/core/document/graph/revision.ts';
@@ -103,7 +103,7 @@ it.each(strategies)(
     let count = 0;
     for (const fault of [{ _attachments: { photo: { stub: true } } }, { text: 'hot' }]) {
       if ('text' in fault) await world.post('/notes', { _id: '_design/v', validate_doc_update });
-      const property = fc.asyncProperty(leaves, async (kinds) => {
+      const property = fc.property(leaves, async (kinds) => {
         const id = `doc${count++}`;
         await push([revisionOf(id, ['root'])]);
         const docs = kinds.map((kind, at) => {

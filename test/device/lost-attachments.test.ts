@@ -3,7 +3,7 @@
  * device that never fetched it. Only `withoutMissingAttachments` gives the file up. That person's edits are stored or listed.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { memoryStorage } from '../../src/sdk/device/device.ts';
 import { collect, upTo } from '../client/scene.ts';
@@ -56,7 +56,7 @@ it.each(allSettings)("Anna's photo and Ben's edits outlast a restore, under %j",
   const world = await LoneNode.withNotes({});
   const calls = fc.array(fc.constantFrom('update', 'save', 'lost', 'missing_stub', 'give up'), { maxLength: 3 });
   const sessions = fc.array(fc.record({ isOnline: fc.boolean(), calls }), { minLength: 1, maxLength: 5 });
-  const property = fc.asyncProperty(fc.boolean(), sessions, async (isInBackup, story) => {
+  const property = fc.property(fc.boolean(), sessions, async (isInBackup, story) => {
     const { backup, restore, session } = await sharePhoto(world, settings);
     await restore(isInBackup ? backup : []);
     const fields: string[] = [];

@@ -1,6 +1,6 @@
 /** The rules of `fields` that name a move: which ones a push finds, and what they do. moved-fields.test.ts tries them on each kind of move. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../src/sdk/client/client.ts';
 import { foundMoveRulesOf, requireMoveRules } from '../../src/sdk/client/documents/move-rules.ts';
@@ -388,7 +388,7 @@ it(
   { timeout: sizeOfRun(120_000, 1_200_000) },
   () =>
     fc.assert(
-      fc.asyncProperty(stories, async ({ first, isValidated, steps, strategy }) => {
+      fc.property(stories, async ({ first, isValidated, steps, strategy }) => {
         const [fields, item] = [{ ...rules, '*': 'conflict' } as const, { ...first, count: 0 }];
         const list = await ShoppingList.create(world, fields, item, strategy, resolverOf([first], strategy));
         list.upgrade = rename as never;

@@ -5,7 +5,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../src/sdk/client/client.ts';
 import { foundMoveRulesOf } from '../../src/sdk/client/documents/move-rules.ts';
@@ -201,7 +201,7 @@ async function play(move: Move, story: Story) {
 describe.each(Object.keys(moves))('a value that is %s', (name) => {
   it('is never hidden by the old app', { timeout: sizeOfRun(120_000, 1_200_000) }, () =>
     fc.assert(
-      fc.asyncProperty(stories, (story) => play(moves[name]!, story)),
+      fc.property(stories, (story) => play(moves[name]!, story)),
       { numRuns: sizeOfRun(12, 300) },
     ),
   );

@@ -79,7 +79,7 @@ async function typedLiveAfterBackup(isTab = false) {
   onTestFinished(() => doc.destroy());
   const provider = await connectEditor(world.lone, doc, isTab);
   doc.getText('text').insert(3, ' spam');
-  await expect.poll(world.stored, soon).toBe('tea spam');
+  await expect.poll(() => world.stored(), soon).toBe('tea spam');
   return { ...world, doc, provider };
 }
 
@@ -110,7 +110,7 @@ describe('a closed text', () => {
     await draft.close();
     text.replace('tea');
     expect(draft.isSaved).toBe(false);
-    await expect.poll(stored, soon).toBe('tea');
+    await expect.poll(() => stored(), soon).toBe('tea');
   });
 });
 
@@ -260,7 +260,7 @@ describe('a live editor that was away', () => {
     await restore('--overwrite');
     doc.getText('text').insert(0, 'hot ');
     provider.connect();
-    await expect.poll(stored, soon).toBe('hot tea');
+    await expect.poll(() => stored(), soon).toBe('hot tea');
   });
 
   it.each<[string, (world: World) => Promise<unknown>, string | undefined]>([
@@ -289,7 +289,7 @@ describe('a live editor that was away', () => {
     const { backUp, doc, provider, restore, stored } = await typedLiveAfterBackup();
     await backUp();
     edit(doc.getText('text'));
-    await expect.poll(stored, soon).toBe(String(doc.getText('text')));
+    await expect.poll(() => stored(), soon).toBe(String(doc.getText('text')));
     provider.disconnect();
     await restore();
     expect([await outcomeOfReturn(provider), await stored()]).toEqual([4404, 'tea spam']);
@@ -304,7 +304,7 @@ describe('a live editor that was away', () => {
     provider.disconnect();
     doc.getText('text').insert(0, 'hot ');
     expect(await outcomeOfReturn(provider)).toBe('synced');
-    await expect.poll(stored, soon).toBe('hot tea spam');
+    await expect.poll(() => stored(), soon).toBe('hot tea spam');
     provider.disconnect();
     await restore();
     expect([await outcomeOfReturn(provider), await stored()]).toEqual([4404, 'tea spam']);
@@ -327,7 +327,7 @@ describe('a live editor that was away', () => {
     expect(await runSwitchStrategyCommand(['notes', 'single-leader', '--url', lone.node.url])).toBe(0);
     doc.getText('text').insert(0, 'hot ');
     expect(await outcomeOfReturn(provider)).toBe('synced');
-    await expect.poll(stored, soon).toBe('hot tea spam');
+    await expect.poll(() => stored(), soon).toBe('hot tea spam');
     expect(atob((await remote.get('a'))!.yjs)).not.toContain('tercet:databases');
   });
 
@@ -370,7 +370,7 @@ describe('a live editor that was away', () => {
     fresh.disconnect();
     fresh.doc.getText('text').insert(0, 'hot ');
     expect(await outcomeOfReturn(fresh)).toBe('synced');
-    await expect.poll(stored, soon).toBe('hot tea ham');
+    await expect.poll(() => stored(), soon).toBe('hot tea ham');
   });
 });
 
@@ -422,7 +422,7 @@ describe('an old tab, which shares its document with a new one', () => {
     const old = await connectEditor(lone, ben.text.doc, true);
     ben.text.replace('tea');
     await ben.send();
-    await expect.poll(stored, soon).toBe('tea');
+    await expect.poll(() => stored(), soon).toBe('tea');
     await backUp();
     (await connectEditor(lone, new Y.Doc())).doc.getText('text').insert(0, 'spam ');
     await expect.poll(() => String(ben.text.shared), soon).toBe('spam tea');
@@ -439,7 +439,7 @@ describe('an old tab, which shares its document with a new one', () => {
     third.disconnect();
     await backUp();
     doc.getText('text').insert(0, 'hot ');
-    await expect.poll(stored, soon).toBe('hot tea spam');
+    await expect.poll(() => stored(), soon).toBe('hot tea spam');
     provider.disconnect();
     await restore();
     expect(await outcomeOfReturn(third)).toBe('synced');
@@ -458,7 +458,7 @@ describe('an old tab, which shares its document with a new one', () => {
     fresh.disconnect();
     fresh.doc.getText('text').insert(0, 'hot ');
     expect(await outcomeOfReturn(fresh)).toBe('synced');
-    await expect.poll(stored, soon).toBe('hot tea spam');
+    await expect.poll(() => stored(), soon).toBe('hot tea spam');
   });
 });
 
@@ -470,7 +470,7 @@ describe('a live editor that goes to another cluster', () => {
     expect([await outcomeOfReturn(provider), await other.stored()]).toEqual([4404, 'tea']);
     await fetch(`${other.lone.node.url}/_users/_local/tercet-restored-from`, { method: 'DELETE' });
     expect(await outcomeOfReturn(provider)).toBe('synced');
-    await expect.poll(other.stored, soon).toBe('tea spam');
+    await expect.poll(() => other.stored(), soon).toBe('tea spam');
   });
 
   it('goes on there if the backup has all its edits', async () => {
@@ -482,13 +482,13 @@ describe('a live editor that goes to another cluster', () => {
     moved.disconnect();
     doc.getText('text').insert(0, 'hot ');
     expect(await outcomeOfReturn(moved)).toBe('synced');
-    await expect.poll(other.stored, soon).toBe('hot tea spam');
+    await expect.poll(() => other.stored(), soon).toBe('hot tea spam');
   });
 
   it('brings its text into a database of the same name that is no backup of its own', async () => {
     const [{ doc }, other] = [await typedLiveAfterBackup(), await scene()];
     await connectEditor(other.lone, doc);
-    await expect.poll(other.stored, soon).toBe('tea spam');
+    await expect.poll(() => other.stored(), soon).toBe('tea spam');
   });
 });
 

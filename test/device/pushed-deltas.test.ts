@@ -1,6 +1,6 @@
 /** A push with deltas leaves a node as the whole push would, or changes nothing. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RevisionId } from '../../src/core/document/graph/revision.ts';
 import { withoutDeletedCounts } from '../../src/core/document/merge/deleted-counts.ts';
@@ -76,7 +76,7 @@ describe('two people who edit, delete, push and pull at random', () => {
       const { versions, ...rest } = replicaOf(name).readSynced(id);
       return { ...rest, versions: versions.map(({ ms, ...version }) => version) };
     };
-    const story = fc.asyncProperty(fc.array(step, { minLength: 25, maxLength: 30 }), async (steps) => {
+    const story = fc.property(fc.array(step, { minLength: 25, maxLength: 30 }), async (steps) => {
       const id = `${++seen.documents}`;
       const entries: DeviceDocumentEntry[] = [removedSyncedDocument(id), removedSyncedDocument(id)];
       const allocators = [new FieldWriteIdAllocator('a'.repeat(32)), new FieldWriteIdAllocator('b'.repeat(32))];

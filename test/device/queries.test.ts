@@ -1,6 +1,6 @@
 /** The law of a device's queries: whatever indexes exist, the result is that of a scan. Work is counted in calls of `upgrade`. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { parseFieldPath, valueAtFieldPath } from '../../src/core/document/json/field-paths.ts';
 import { compareCodeUnits } from '../../src/core/query/code-units.ts';
@@ -140,7 +140,7 @@ it('find, live and all give what a scan gives, through writes, conflicts, other 
     queries: fc.array(query, { minLength: 12, maxLength: 12 }),
     steps: fc.array(fc.tuple(step, listing), { minLength: 5, maxLength: 8 }),
   });
-  const property = fc.asyncProperty(scenario, async ({ first, queries, steps, view }) => {
+  const property = fc.property(scenario, async ({ first, queries, steps, view }) => {
     const { cards, device, storage } = tab();
     const other = tab({}, storage).device;
     const shown = device.database<Body>('cards', { ...(view && { selector: view }) });
@@ -188,7 +188,7 @@ it('a first query, which has no index and no parsed documents, gives what a scan
   const word = fc.constantFrom('a', 'a', 'A', 'a b', 'a\u0001', '', '"a":"a"', 1, ['a'], { a: 'a' });
   const bodies = fc.array(fc.oneof(body, fc.dictionary(fc.constantFrom('a', 'b'), word)), { minLength: 10 });
   const byWords = fc.record({ selector: fc.dictionary(fc.constantFrom('a', 'b'), word) }) as typeof query;
-  const property = fc.asyncProperty(bodies, fc.oneof(query, byWords), async (documents, asked) => {
+  const property = fc.property(bodies, fc.oneof(query, byWords), async (documents, asked) => {
     const { cards, device } = tab();
     const written = await cards.bulk(documents);
     const all = await Promise.all(written.map(({ id }) => cards.get(id)));
@@ -265,7 +265,7 @@ describe('among 3,000 cards', () => {
       limit: fc.constantFrom(1, 20, 100),
     }) as fc.Arbitrary<Query<Body>>;
     const all = new Map((await collect(cards.all())).map((row) => [row._id, row]));
-    const property = fc.asyncProperty(wide, fc.nat(2_999), bound, async (asked, n, order) => {
+    const property = fc.property(wide, fc.nat(2_999), bound, async (asked, n, order) => {
       all.set(card(n)._id, (await cards.update(card(n)._id, (now) => ({ ...now, order })))!);
       const page = await cards.find(asked).page();
       expect(page).toEqual(scan([...all.values()], asked));

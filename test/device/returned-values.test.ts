@@ -1,6 +1,6 @@
 /** The law of `merge` also holds for a device that hears of the rule after its edits: each field keeps each person's last write. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { DeviceReplica } from '../../src/sdk/device/storage/device-replica.ts';
 import { sizeOfRun } from '../runner/cases.ts';
@@ -44,9 +44,11 @@ it.each([
   onTestFinished(() => loading.mockRestore());
   const { server, sidesOf, switchToMerge, world } = await openNotes(from);
   if (validates) await world.post('/notes', { _id: '_design/rules', validate_doc_update: 'function () {}' });
-  const stories = fc
-    .sample(story, sizeOfRun(40, 1_000))
-    .map((each, at) => ({ ...each, _id: `${at}`, written: {} as Values }));
+  const stories = (await fc.sample(story, { numRuns: sizeOfRun(40, 1_000) })).map((each, at) => ({
+    ...each,
+    _id: `${at}`,
+    written: {} as Values,
+  }));
   for (const { _id, earlierEdits } of stories) {
     await server.put({ _id, ...bodyOf(first) });
     for (let n = 0; n < earlierEdits; n++) await server.update(_id, (now) => ({ ...now }));

@@ -1,6 +1,6 @@
 /** People share databases from their devices. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import { connect } from '../../src/sdk/client/client.ts';
@@ -566,7 +566,7 @@ describe('on one node', () => {
         .toEqual({ lost: [], showsWhatItMay: true, isListedSo: true });
       await phone.device.close();
     };
-    await fc.assert(fc.asyncProperty(fc.array(step, { minLength: 4, maxLength: 16, size: 'max' }), story), {
+    await fc.assert(fc.property(fc.array(step, { minLength: 4, maxLength: 16, size: 'max' }), story), {
       numRuns: 15,
       endOnFailure: true,
     });

@@ -1,6 +1,6 @@
 /** The titles of shared databases on devices. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { memoryStorage, NoAnswerError, type SharedDatabase } from '../../src/sdk/device/device.ts';
 import { gate, newcomer, PeopleWorld } from './people-world.ts';
@@ -129,7 +129,7 @@ it('keeps its law: the last title of a new database arrives, unless another devi
     /** The write whose answer gets lost: the creation, the title, or none. */
     lost: fc.constantFrom('-main?', '/_title', 'nothing'),
   });
-  const property = fc.asyncProperty(anyCase, async ({ elsewhere, isOpen, isSignedIn, lost, titles }) => {
+  const property = fc.property(anyCase, async ({ elsewhere, isOpen, isSignedIn, lost, titles }) => {
     const first = world.device(newcomer());
     if (isSignedIn) await first.device.signIn();
     first.goOffline();

@@ -1,6 +1,6 @@
 /** The law: a tab replaces no words of another tab that it has not shown. Two devices on one storage are two tabs that hear nothing of each other. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { DeviceReplica } from '../../src/sdk/device/storage/device-replica.ts';
 import { sizeOfRun } from '../runner/cases.ts';
@@ -33,7 +33,7 @@ it.each([
   }
 
   const turns = fc.array(fc.record({ tab: fc.nat(1), looks: fc.boolean() }), { minLength: 2, maxLength: 8 });
-  const property = fc.asyncProperty(fc.tuple(fc.boolean(), fc.boolean()), turns, async (areDrafts, steps) => {
+  const property = fc.property(fc.tuple(fc.boolean(), fc.boolean()), turns, async (areDrafts, steps) => {
     const { id } = await first.notes.add({ text: 'tea at six' });
     await first.notes.synced();
     const tabs = [first, second];

@@ -6,7 +6,7 @@
  * has seen and written over. A count is the sum of its differences. Each story is also played with everybody on version 2.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { sizeOfRun } from '../runner/cases.ts';
 import { noNetwork, RuledWorld } from './ruled-world.ts';
@@ -129,7 +129,7 @@ async function play({ beginsUpdated, counterAt, hasName, steps }: Story, rule: R
 
 describe.each(['latest', 'conflict'] as const)("under '*': '%s'", (rule) => {
   const holds = (numRuns: number, run: (story: Story) => Promise<void>) =>
-    fc.assert(fc.asyncProperty(stories, run), { numRuns: sizeOfRun(numRuns, numRuns * 20) });
+    fc.assert(fc.property(stories, run), { numRuns: sizeOfRun(numRuns, numRuns * 20) });
   const timeout = sizeOfRun(120_000, 1_200_000);
 
   it('the model tells how a story ends with everybody on version 2', { timeout }, () =>

@@ -3,7 +3,7 @@
  * when each one pulls and pushes, and what a dishonest one sends.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   deriveRevisionId,
@@ -285,7 +285,7 @@ describe.each(isLong ? layouts : layouts.slice(0, 4))('a $strategy database $set
       expect(phones.ben.sides).toEqual(shown);
     };
     const numRuns = sizeOfRun(2, 60);
-    await fc.assert(fc.asyncProperty(fc.array(action, { minLength: 5, maxLength: 14, size: 'max' }), story), {
+    await fc.assert(fc.property(fc.array(action, { minLength: 5, maxLength: 14, size: 'max' }), story), {
       examples: [told('ann own, ann push, ben own, ben own, ben pull, ben own, ben push')],
       numRuns,
     });
@@ -434,7 +434,7 @@ describe('a value that a person changes offline and changes back', () => {
       const shown = await sides();
       return ['col', 'a'].map((name) => new Set(valuesOf(shown, name)));
     };
-    const property = fc.asyncProperty(fc.array(action, { minLength: 4, maxLength: 14, size: 'max' }), async (story) => {
+    const property = fc.property(fc.array(action, { minLength: 4, maxLength: 14, size: 'max' }), async (story) => {
       expect(await outcomeOf(checked, story)).toEqual(await outcomeOf(free, story));
     });
     const examples = ['ann done, ann todo, ben doing', 'ann tick, ben tick, ben tick'];
@@ -496,7 +496,7 @@ describe('a value that a person changes offline and changes back', () => {
         if (rules === fields || !columns.some(mayReturnFrom)) expect(shown).toContain(rival);
         else if (moves.length === allMoves.length) expect(shown).toEqual(['todo']);
       };
-      await fc.assert(fc.asyncProperty(fc.subarray(allMoves), fc.constantFrom('doing', 'other'), fc.boolean(), story), {
+      await fc.assert(fc.property(fc.subarray(allMoves), fc.constantFrom('doing', 'other'), fc.boolean(), story), {
         examples: [
           [['todo>done', 'done>todo'], 'doing', false],
           [['other>todo'], 'doing', false],
@@ -598,7 +598,7 @@ describe.each(isLong ? strategies : strategies.slice(1, 2))('under rules about p
       'ben label, ben push, ben compact, ann label',
       'ben down, ann label, ann own, ann push, ben pull, ann down, ann label, ann push, ann compact',
     ];
-    await fc.assert(fc.asyncProperty(fc.array(action, { minLength: 5, maxLength: 20, size: 'max' }), story), {
+    await fc.assert(fc.property(fc.array(action, { minLength: 5, maxLength: 20, size: 'max' }), story), {
       examples: examples.map(told),
       numRuns: sizeOfRun(4, 60),
     });
@@ -739,7 +739,7 @@ describe('a dishonest device', () => {
         }),
       ),
     });
-    const property = fc.asyncProperty(fc.array(revision, { maxLength: 7 }), async (revisions) => {
+    const property = fc.property(fc.array(revision, { maxLength: 7 }), async (revisions) => {
       const { ann } = await board.card();
       const [{ id }, known] = [ann.entry, [ann.entry.versions[0]!.rev]];
       const knownAt = (at: number) => known[at % known.length]!;

@@ -1,6 +1,6 @@
 /**
- * Real processes are started from compiled code in one file, because these tests start many: `tsx` costs every process half
- * a second, and reading hundreds of modules as much again. `test/package/package.test.ts` runs what is published, module by module.
+ * Real processes are started from compiled code in one file, because these tests start many: each would have to
+ * read hundreds of modules, and strip their types. `test/package/package.test.ts` runs what is published, module by module.
  * The build is kept under the digest of the sources, so unchanged sources are compiled once, and a test run never pulls the
  * code away from under another one that is still going.
  */
@@ -19,9 +19,9 @@ import {
   statSync,
   utimesSync,
 } from 'node:fs';
-import { createRequire } from 'node:module';
 import { basename, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { buildSync } from 'esbuild';
 
 export const root = fileURLToPath(new URL('../..', import.meta.url)).replace(/[/\\]$/, '');
 
@@ -140,8 +140,8 @@ function finish(unfinished: string, directory: string): string {
 
 /** Compiles TypeScript for Node. @param options those of esbuild */
 export function bundle(options: Readonly<Record<string, unknown>>): void {
-  const { errors } = bundler().buildSync({
-    ...{ bundle: true, platform: 'node', target: 'node20', packages: 'external' },
+  const { errors } = buildSync({
+    ...{ bundle: true, platform: 'node', target: 'node26', packages: 'external' },
     // Not `keepNames`: it names each closure as it is made, which slows every node.
     logLevel: 'error',
     ...options,
@@ -157,16 +157,6 @@ function threads(tree: string): readonly { in: string; out: string }[] {
     const [, out] = threadModuleName.exec(path.replaceAll('\\', '/')) ?? [];
     return out === undefined ? [] : [{ in: join(tree, 'src', path), out }];
   });
-}
-
-interface Bundler {
-  buildSync(options: Readonly<Record<string, unknown>>): { readonly errors: readonly unknown[] };
-}
-
-/** The one that `tsx` brings along and runs every other TypeScript of this project by. */
-function bundler(): Bundler {
-  const tsx = createRequire(import.meta.url).resolve('tsx/package.json');
-  return createRequire(tsx)('esbuild') as Bundler;
 }
 
 /** Of what is built, and of how it is built. */

@@ -30,7 +30,7 @@ function runWith({
   for (const name of standIns) if (name !== without) program(name);
   program('npm', `echo "npm $*"; if [ "$1" = test ]; then ${quick}; else ${others}; fi`);
   program('micromamba', micromamba);
-  const env = { PATH: bin, NEWEST_NODE_BIN: 'node' };
+  const env = { PATH: bin };
   const { status, stdout, stderr } = spawnSync(join(root, '.ci', 'run'), argv, { env, encoding: 'utf8' });
   const lines = stdout.trim().split('\n');
   return {

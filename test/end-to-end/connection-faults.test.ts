@@ -13,7 +13,7 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { createAuthority } from '../network/certificates.ts';
 import { freePorts } from '../network/ports.ts';
@@ -176,8 +176,7 @@ async function checkedPaths({ url }: TestNode): Promise<readonly string[]> {
 test(`faults of connections end no node and change no bytes (TERCET_SEED=${seed})`, {
   timeout: 180_000,
 }, async () => {
-  const sample = <T>(arbitrary: fc.Arbitrary<T>, numRuns: number) =>
-    fc.sample(arbitrary, { numRuns, seed, unbiased: true });
+  const sample = <T>(arbitrary: fc.Arbitrary<T>, numRuns: number) => fc.sample(fc.noBias(arbitrary), { numRuns, seed });
   const peerFaults: Fault[] = [];
   const { ca, nodes, relays } = await startCluster(peerFaults);
   const [first] = nodes as [TestNode];
@@ -188,14 +187,14 @@ test(`faults of connections end no node and change no bytes (TERCET_SEED=${seed}
   };
   await untilStatus(201, 'PUT', `${first.url}/pages/large`, large);
 
-  peerFaults.push(...sample(anyEnd({ min: 64, max: 500_000 }), 60));
+  peerFaults.push(...(await sample(anyEnd({ min: 64, max: 500_000 }), 60)));
   for (const relay of relays) relay.cut();
-  const editorFaults = sample(anyEnd({ min: 100, max: 2_000 }), 30);
+  const editorFaults = await sample(anyEnd({ min: 100, max: 2_000 }), 30);
   const editorRelay = await relayWith(first.port, editorFaults);
   const editors = [1, 2].map(() => openEditor(`http://127.0.0.1:${editorRelay.port}`, 'pages', 'typed'));
   for (const editor of editors) onTestFinished(() => editor.close());
 
-  const visits = sample(anyVisit, visitCount).entries();
+  const visits = (await sample(anyVisit, visitCount)).entries();
   const acknowledged: string[] = [];
   const visitorRelays: FaultyRelay[] = [];
   const visitAll = async () => {

@@ -54,7 +54,7 @@ async function openRelay(name: string, nodePort: number): Promise<string> {
     ] as const) {
       sockets.add(from);
       from
-        .on('data', (chunk) => to.write(damaged(chunk)))
+        .on('data', (chunk: Buffer) => to.write(damaged(chunk)))
         .on('error', () => to.destroy())
         .on('close', () => to.end());
     }

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { ExactNumber } from '../../src/core/document/json/exact-number.ts';
 import { stringifyLosslessJson } from '../../src/core/document/json/lossless-json.ts';
@@ -77,7 +77,7 @@ it('gives the same documents after an export and an import of JSON', () => {
   );
   const documents = fc.uniqueArray(document, { selector: ([id]) => id, maxLength: 6 });
   return fc.assert(
-    fc.asyncProperty(documents, fc.constantFrom('json', 'json-lines' as const), async (all, format) => {
+    fc.property(documents, fc.constantFrom('json', 'json-lines' as const), async (all, format) => {
       const source = await database(all.map(([_id, body, files]) => ({ _id, ...body, ...files })));
       const target = await database();
       const file = await exported(source, { format });
@@ -101,7 +101,7 @@ it('gives the documents of one run after any breaks and another run', () => {
   );
   const strategies = fc.constantFrom('single-leader', 'multi-leader', 'leaderless');
   return fc.assert(
-    fc.asyncProperty(rows, breaks, fc.boolean(), strategies, async (all, broken, overwrite, strategy) => {
+    fc.property(rows, breaks, fc.boolean(), strategies, async (all, broken, overwrite, strategy) => {
       const post = await database([], strategy);
       for (const { after, batchRowsMax, hasArrived } of broken) {
         let left = after;
@@ -219,7 +219,7 @@ it('changes only the edited cell when an export of CSV comes back', () => {
   );
   const bodies = fc.array(fc.dictionary(fc.constantFrom('a', 'b', 'c.d'), value), { maxLength: 4 });
   return fc.assert(
-    fc.asyncProperty(bodies, fc.boolean(), async (all, plain) => {
+    fc.property(bodies, fc.boolean(), async (all, plain) => {
       const documents = (n: number) => [
         ...all.map((body, at) => ({ _id: `d${at}`, ...body, n })),
         { _id: 'long', n: new ExactNumber('1234567890123456789') },

@@ -1,6 +1,6 @@
 /** The law for the files of other programs: a file gives the documents that were written into it, or the import says what to do. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { ImportFileOptions } from '../../src/tools/files/rows.ts';
 import { read } from './file-rows.ts';
@@ -140,7 +140,7 @@ const saving = fc.record({
 
 it.each(Object.entries(tools))('reads the file of %s, or says what it needs', (_, { idAt, needs, note, write }) =>
   fc.assert(
-    fc.asyncProperty(fc.array(person, { minLength: 3, maxLength: 5 }), saving, async (people, saved) => {
+    fc.property(fc.array(person, { minLength: 3, maxLength: 5 }), saving, async (people, saved) => {
       const { chunks, indent, lineEnd, start } = saved;
       const json = (value: unknown) => JSON.stringify(value, null, indent).replaceAll('\n', lineEnd);
       const file = start + write(people, json, lineEnd);

@@ -1,5 +1,5 @@
 import { gzipSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import iconv from 'iconv-lite';
 import { describe, expect, it } from 'vitest';
 import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
@@ -56,7 +56,7 @@ describe('a file as people save it, in chunks of any length, gives the documents
 
   it('for CSV', () =>
     fc.assert(
-      fc.asyncProperty(people, table, saving, async (rows, form, saved) => {
+      fc.property(people, table, saving, async (rows, form, saved) => {
         const { delimiter, hasEmptyRows, isLocal, isPadded, quotesAll, title } = form;
         const cell = (value: unknown) => {
           const local = typeof value === 'number' && isLocal;
@@ -96,7 +96,7 @@ describe('a file as people save it, in chunks of any length, gives the documents
 
   it('for JSON', () =>
     fc.assert(
-      fc.asyncProperty(people, fc.constantFrom(...forms), saving, async (rows, form, saved) => {
+      fc.property(people, fc.constantFrom(...forms), saving, async (rows, form, saved) => {
         const text = form(rows);
         const found = await readSaved(text, saved);
         expect([found.bodies, found.said]).toEqual([rows, []]);
@@ -112,7 +112,7 @@ describe('a file as people save it, in chunks of any length, gives the documents
       { minLength: 1 },
     );
     return fc.assert(
-      fc.asyncProperty(strings, fc.boolean(), saving, async (texts, isAscii, { chunks }) => {
+      fc.property(strings, fc.boolean(), saving, async (texts, isAscii, { chunks }) => {
         const rows = texts.map((text) => ({ text }));
         const escaped = (letter: string) => `\\u${letter.charCodeAt(0).toString(16).padStart(4, '0')}`;
         const found = await read(isAscii ? json(rows).replace(/[^ -~]/g, escaped) : json(rows), {}, chunks);
@@ -386,9 +386,9 @@ it('gives a row of CSV the same id whatever types its columns get', async () => 
   expect(await firstId('zip,ok\n10115,TRUE\n01234,perhaps')).toBe(id);
 });
 
-it('writes no text as a cell that a spreadsheet runs or takes for a number, and reads each back', () => {
+it('writes no text as a cell that a spreadsheet runs or takes for a number, and reads each back', async () => {
   const texts = fc.array(fc.constantFrom(...'=+-@\'" \t0129.E/a', 'TRUE', 'Sep'), { minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       texts.map((parts) => parts.join('')),
       (text) => {

@@ -1,7 +1,7 @@
 /** An export is edited and imported again, while other people change the database. */
 
 import { stringify } from 'csv-stringify/sync';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { ExactNumber } from '../../src/core/document/json/exact-number.ts';
 import { buildDocumentFromFieldPaths } from '../../src/core/document/json/field-paths.ts';
@@ -129,7 +129,7 @@ it('changes only the edited fields, loses no change of others, and reports each 
     batchRowsMax: fc.constantFrom(2, 1_000),
   });
   return fc.assert(
-    fc.asyncProperty(fc.array(life, { minLength: 3, maxLength: 8 }), setting, async (lives, given) => {
+    fc.property(fc.array(life, { minLength: 3, maxLength: 8 }), setting, async (lives, given) => {
       const { batchRowsMax, columns, format, isCompacted, isRepeated, replication } = given;
       const removeMissing = given.removesFields && format !== 'json-lines';
       const options = { ...update, removeMissing };

@@ -1,6 +1,6 @@
 /** No position, subscription or delta from a device trips an assertion of the node. Each case is a real request with a few changes. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { sha256Digest128 } from '../../src/core/runtime/digest.ts';
 import { encodeRevisionDelta } from '../../src/core/sync/revision-delta.ts';
@@ -63,7 +63,7 @@ function post(path: string, body: unknown): Promise<Response> {
 /** The node has to take some of the bodies, or they would test only its first check. */
 async function expectNoDefect(path: string, bodies: fc.Arbitrary<unknown>, whileOpen?: () => Promise<unknown>) {
   const taken = new Set<boolean>();
-  const property = fc.asyncProperty(bodies, async (body) => {
+  const property = fc.property(bodies, async (body) => {
     logError.mockClear();
     const answer = await post(path, body);
     if (answer.ok) await whileOpen?.();

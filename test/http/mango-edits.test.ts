@@ -1,6 +1,6 @@
 /** The law: an indexed `_find` gives each document once that matches all the time, however it is edited during the query. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import { IndexThreadClient } from '../../src/server/indexes/thread-client.ts';
 import { startTestApp, type TestApp } from '../conformance/http-app.ts';
@@ -61,7 +61,7 @@ function afterFirstPage(work: (thread: IndexThreadClient) => Promise<unknown>): 
 test.each(Object.entries(selectors))(
   'a query of %s gives the documents that still match, each once',
   async (_, selector) => {
-    const law = fc.asyncProperty(valuesFrom(0), valuesFrom(-2), async (before, after) => {
+    const law = fc.property(valuesFrom(0), valuesFrom(-2), async (before, after) => {
       const { find, save, saved } = await fill(before, selector);
       afterFirstPage(async () => {
         await save(after.map((n, at) => ({ ...documentOf(ids[at]!, n), _rev: saved[at]!.rev, _deleted: n === -2 })));
@@ -90,7 +90,7 @@ test.each(Object.entries(selectors))(
   'a query of %s that loses its cursor is right, or is refused because a matching document has changed',
   async (_, selector) => {
     const anyPlaces = fc.subarray([...ids.keys()], { minLength: 1, maxLength: 6 });
-    const law = fc.asyncProperty(valuesFrom(0), valuesFrom(-2), anyPlaces, async (before, after, places) => {
+    const law = fc.property(valuesFrom(0), valuesFrom(-2), anyPlaces, async (before, after, places) => {
       const { ask, save, saved } = await fill(before, selector);
       const edits = places.map((at) => ({ ...documentOf(ids[at]!, after[at]!), _rev: saved[at]!.rev }));
       afterFirstPage(async (thread) => {

@@ -138,7 +138,7 @@ async function rawAnswer(path: string, acceptEncoding: string): Promise<{ head: 
   await new Promise<void>((resolve, reject) => {
     const request = `GET ${path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nAccept-Encoding: ${acceptEncoding}\r\n\r\n`;
     const socket = createConnection({ host: '127.0.0.1', port: app.port }, () => socket.write(request));
-    socket.on('data', (chunk) => chunks.push(chunk));
+    socket.on('data', (chunk: Buffer) => chunks.push(chunk));
     socket.on('close', () => resolve());
     socket.on('error', reject);
   });

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { Agent, request as httpRequest, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Clock } from '../../src/core/runtime/ports.ts';
 import { systemClock } from '../../src/core/runtime/system-clock.ts';
 import type { NodePlatform } from '../../src/server/wiring/host-machine.ts';
@@ -85,7 +85,7 @@ export async function startFaultyProxy(
   options: FaultyProxyOptions = {},
 ): Promise<FaultyProxy> {
   const { clock = systemClock, machine, seed = 1 } = options;
-  const draws = fc.sample(fc.noBias(fc.nat(999_999)), { seed, numRuns: 1_009 });
+  const draws = await fc.sample(fc.noBias(fc.nat(999_999)), { seed, numRuns: 1_009 });
   let drawn = 0;
   const draw = () => draws[drawn++ % draws.length]! / 1e6;
   const agent = machine?.agent ?? new Agent({ keepAlive: true });

@@ -2,7 +2,6 @@
 
 import { generateKeyPairSync, type KeyObject, randomUUID } from 'node:crypto';
 import { SignJWT } from 'jose';
-import { cloneKeyPairForSafeExport } from '../../src/server/access/key-pair.ts';
 import { serve } from '../client/faulty-line.ts';
 
 export interface SigningKey {
@@ -14,12 +13,11 @@ export interface SigningKey {
 }
 
 export function signingKey(alg = 'ES256', kid: string = randomUUID()): SigningKey {
-  const generated = alg.startsWith('Ed')
+  const { privateKey, publicKey } = alg.startsWith('Ed')
     ? generateKeyPairSync('ed25519')
     : alg.startsWith('ES')
       ? generateKeyPairSync('ec', { namedCurve: `P-${alg === 'ES512' ? 521 : alg.slice(2)}` })
       : generateKeyPairSync('rsa', { modulusLength: 2_048 });
-  const { privateKey, publicKey } = cloneKeyPairForSafeExport(generated);
   return { alg, kid, privateKey, jwk: { ...publicKey.export({ format: 'jwk' }), kid, use: 'sig' } };
 }
 

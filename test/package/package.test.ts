@@ -155,7 +155,7 @@ describe('the published package', () => {
     const result = await checkPackage(createPackageFromTarballData(archive));
     assert(result.types, 'the package has no types');
     expect(Object.keys(result.entrypoints)).toEqual(Object.keys(manifest.exports));
-    // The package has only ES modules. The checker assumes that Node cannot require those, but Node 20.19 can: see the next test.
+    // The package has only ES modules. The checker assumes that Node cannot require those, but it can: see the next test.
     expect(result.problems.filter(({ kind }) => kind !== 'CJSResolvesToESM')).toEqual([]);
   }, 60_000);
 
@@ -252,10 +252,10 @@ describe('the published package', () => {
   });
 
   it('refuses a Node that is too old before anything else', async () => {
-    const older = "Object.defineProperty(process, 'versions', { value: { node: '18.20.8' } })";
+    const older = "Object.defineProperty(process, 'versions', { value: { node: '24.11.0' } })";
     const pretend = ['--import', `data:text/javascript,${encodeURIComponent(older)}`];
     const run = execute(process.execPath, [...pretend, command(installed.git), 'serve']);
-    await expect(run).rejects.toThrow('this is Node 18.20.8, and Tercet needs Node 20.19 or newer');
+    await expect(run).rejects.toThrow('this is Node 24.11.0, and Tercet needs Node 26 or newer');
   });
 
   function command(folder: string): string {

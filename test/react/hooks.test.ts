@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { pageBundle } from '../client/page-bundle.ts';
 import { gate, newcomer } from '../device/people-world.ts';
@@ -49,7 +49,7 @@ it.each(['React 19', 'a React without useSyncExternalStore'])(
     const page = await world.page(people[0]!, '');
     if (react !== 'React 19') await page.evaluate('page.actAsReact16()');
     await page.evaluate(`story.begin(urls, ${JSON.stringify(names)}, ${JSON.stringify(people)})`);
-    const stories = fc.sample(fc.array(step, { minLength: 30, maxLength: 30 }), sizeOfRun(2, 25));
+    const stories = await fc.sample(fc.array(step, { minLength: 30, maxLength: 30 }), { numRuns: sizeOfRun(2, 25) });
     for (const steps of stories) {
       await page.evaluate(`story.play(${JSON.stringify(steps)})`);
       await expect

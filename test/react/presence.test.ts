@@ -1,7 +1,7 @@
 /** `usePresence` in Chromium, with people at different nodes of a cluster. */
 
 import { once } from 'node:events';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Page } from 'playwright-core';
 import { expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
@@ -18,13 +18,13 @@ const peer = (person: string, state: object = {}) => ({ key: expect.any(String),
 const signedBy = async (person: string) => ({ headers: { authorization: `Bearer ${await tokenFor(person)}` } });
 const startingAt = (at: number) => [...world.urls.slice(at), ...world.urls.slice(0, at)];
 
-it('reads the messages that it writes', () => {
+it('reads the messages that it writes', async () => {
   const entry = fc.record({
     client: fc.maxSafeNat(),
     clock: fc.nat(),
     json: fc.string({ unit: 'grapheme', size: 'medium' }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(
       entry,
       (each) => void expect([...decodeAwarenessMessage(encodeAwarenessMessage(each))]).toEqual([each]),

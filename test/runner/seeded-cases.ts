@@ -3,7 +3,7 @@
  * cases; so does `TERCET_SEED=new`. A failure prints its seed, and `TERCET_SEED=THAT` repeats it.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 const seed = process.env.TERCET_SEED ?? '1';
 if (!/^(new|-?\d+)$/.test(seed)) throw new Error(`TERCET_SEED must be "new" or a whole number, not "${seed}".`);

@@ -1,7 +1,9 @@
 /** Instruments `node:http` as a team does that wants traces, and prints a line for each span of a server. */
 
+const { context } = require('@opentelemetry/api');
+const { AsyncLocalStorageContextManager } = require('@opentelemetry/context-async-hooks');
 const { HttpInstrumentation } = require('@opentelemetry/instrumentation-http');
-const { NodeTracerProvider } = require('@opentelemetry/sdk-trace-node');
+const { TracerProvider } = require('@opentelemetry/sdk-trace');
 
 const serverKind = 1;
 const printer = {
@@ -13,7 +15,7 @@ const printer = {
   shutdown: async () => {},
 };
 
-const provider = new NodeTracerProvider({ spanProcessors: [printer] });
-provider.register();
+const provider = new TracerProvider({ spanProcessors: [printer] });
+context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
 const headers = { requestHeaders: ['content-type'], responseHeaders: ['content-type'] };
 new HttpInstrumentation({ headersToSpanAttributes: { server: headers } }).setTracerProvider(provider);

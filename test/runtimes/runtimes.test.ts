@@ -18,12 +18,10 @@ import { casesOfRun } from '../runner/cases.ts';
 
 const folder = join(root, 'test', 'runtimes');
 const installed = (name: string) => join(folder, 'node_modules', '.bin', name);
-const newestNode = process.env.NEWEST_NODE_BIN;
 
-const runtimes: Readonly<Record<string, Runtime | undefined>> = {
+const runtimes: Readonly<Record<string, Runtime>> = {
   Bun: [installed('bun')],
   Deno: [installed('deno'), 'run', '--allow-all', '--no-lock'],
-  'the newest Node': newestNode ? [newestNode] : undefined,
   OpenTelemetry: [process.execPath, '--require', join(folder, 'opentelemetry.cjs')],
 };
 
@@ -32,11 +30,10 @@ beforeAll(() => {
 }, 300_000);
 
 for (const [name, runtime] of Object.entries(runtimes)) {
-  // skip: NEWEST_NODE_BIN names no program of the newest Node.
-  describe.skipIf(runtime === undefined)(`under ${name}`, () => {
+  describe(`under ${name}`, () => {
     const harness = openHarness();
     const options: NodeOptions = {
-      runtime: runtime!,
+      runtime,
       main: () => join(builtDirectory(), 'bundle.cjs'),
       environment: { DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' },
     };
@@ -139,7 +136,7 @@ for (const [name, runtime] of Object.entries(runtimes)) {
         const outfile = join(await harness.temporaryDirectory(), 'client.mjs');
         bundle({ entryPoints: [join(root, 'test/client/closed-port-child.ts')], outfile, format: 'esm' });
         await createDatabase(nodes, 'doomed', 'strategy=multi-leader');
-        const [program, ...flags] = runtime!;
+        const [program, ...flags] = runtime;
         const urls = [`http://127.0.0.1:${(await freePorts(1))[0]}`, first.url];
         const env = { ...process.env, ...options.environment };
         const { stdout } = await promisify(execFile)(program!, [...flags, outfile, ...urls], { env });

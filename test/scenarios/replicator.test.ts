@@ -4,7 +4,7 @@
  * what the target had not made durable, and ends that are created again or restored.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   checkpointForTarget,
@@ -285,8 +285,8 @@ function settle(world: World): void {
   world.calm(300);
 }
 
-test('whatever fails in whatever order, a checkpoint passes only documents that are durable or recorded, and all arrive in the end', () => {
-  fc.assert(
+test('whatever fails in whatever order, a checkpoint passes only documents that are durable or recorded, and all arrive in the end', async () => {
+  await fc.assert(
     fc.property(fc.integer(), fc.boolean(), (seed, continuous) => {
       const world = new World(seed, { continuous });
       runStorm(world);

@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { couchdb, couchdbAdmin } from '../../bench/couchdb.ts';
 import type { RunningNode } from '../../bench/systems.ts';
@@ -33,12 +33,12 @@ afterAll(async () => {
   await world.close();
 });
 
-describe('a real CouchDB', () => {
+describe('a real CouchDB', async () => {
   const reason = 'needs the program couchdb, which .ci/run installs from conda-forge';
   const kinds = casesOfRun(['push', 'pull'], ['remote to remote']).flatMap((direction) =>
     casesOfRun([true], [false, true, false]).map((continuous) => ({ direction, continuous })),
   );
-  const drawn = fc.sample(fc.noBias(anyProxyFaults), kinds.length);
+  const drawn = await fc.sample(fc.noBias(anyProxyFaults), { numRuns: kinds.length });
 
   test.for(kinds.map((kind, index) => ({ ...kind, faults: drawn[index]! })))(
     'behind a proxy with random faults, every document arrives or is named: %j',

@@ -216,12 +216,6 @@ test('a script ends with its socket open', async () => {
     for (let calls = 0; calls === requests; calls++) await notes.get('a');
     setTimeout(() => process.exit(1), 5000).unref();
     console.log('done');`;
-  const { stdout } = await promisify(execFile)(process.execPath, [
-    '--import',
-    'tsx',
-    '--input-type=module',
-    '-e',
-    script,
-  ]);
+  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', script]);
   expect(stdout).toBe('done\n');
 });

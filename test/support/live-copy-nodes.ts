@@ -1,7 +1,7 @@
 /** Nodes in one process for the tests of copying and gathering: replicas in memory, random writes, and lines that lose messages. */
 
 import { setImmediate as nextTick } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Clock } from '../../src/core/runtime/ports.ts';
 import { systemClock } from '../../src/core/runtime/system-clock.ts';
 import { systemRandom } from '../../src/core/runtime/system-random.ts';

@@ -217,3 +217,19 @@ function findSilencedTest(file: SourceFile, { node }: SyntaxNode): Finding[] {
   );
   return reason ? [] : [{ line, message: `${suite}.${modifier} without a reason` }];
 }
+
+export const awaitedProperties: Rule = {
+  name: 'a test waits for its property',
+  why: '`fc.assert` gives a promise, so a test that drops it passes before any case has run',
+  broken: [example('src/server/http/app.test.ts', "it('holds', () => { fc.assert(law); });")],
+  allowed: [
+    example('src/server/http/app.test.ts', "it('holds', async () => { await fc.assert(law); });"),
+    example('src/server/http/app.test.ts', "it('holds', () => fc.assert(law));"),
+  ],
+  find: (file) =>
+    file.nodes.flatMap(({ node, parent }) => {
+      const isProperty = node.type === 'CallExpression' && nameChain(node.callee).join('.') === 'fc.assert';
+      const isDropped = isProperty && parent?.type === 'ExpressionStatement';
+      return isDropped ? [{ line: file.lineOf(node.start), message: 'fc.assert without await' }] : [];
+    }),
+};

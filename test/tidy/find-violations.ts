@@ -1,6 +1,6 @@
 import { oneKindOfTask } from './background-rules.ts';
 import { oneClock } from './clock-rules.ts';
-import { codesNotWords, honestTests, purity, strategiesByTrait } from './code-rules.ts';
+import { awaitedProperties, codesNotWords, honestTests, purity, strategiesByTrait } from './code-rules.ts';
 import { importDirection, noNodeModules, packagesStayHome } from './import-rules.ts';
 import {
   fileNames,
@@ -26,6 +26,7 @@ export const rules: readonly Rule[] = [
   oneKindOfTask,
   oneClock,
   honestTests,
+  awaitedProperties,
   strategiesByTrait,
   codesNotWords,
   checkedMessages,

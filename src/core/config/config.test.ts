@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   isLoopbackHost,
@@ -161,9 +161,9 @@ test('pages from files have no origin, and the message says what lets them in', 
   expect(() => resolveNodeOptions({ ...minimal, corsOrigins: ['file://'] })).toThrow(/only "\*" lets them in/);
 });
 
-test('an address is either understood or refused with an example, whatever is written', () => {
+test('an address is either understood or refused with an example, whatever is written', async () => {
   expect(parseListenAddress('[::1]:80')).toEqual({ host: '::1', port: 80 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string(), (text) => {
       try {
         const { host, port } = parseListenAddress(text);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   clampHlcStampToNow,
@@ -24,12 +24,12 @@ const stamps: fc.Arbitrary<HlcStamp> = fc.record({
 });
 
 describe('a hybrid logical clock', () => {
-  it('never makes a stamp that is not above all it has seen, however the wall clock jumps', () => {
+  it('never makes a stamp that is not above all it has seen, however the wall clock jumps', async () => {
     const step = fc.oneof(
       fc.record({ kind: fc.constant('make' as const), now: fc.integer({ min: -5, max: 5 }) }),
       fc.record({ kind: fc.constant('see' as const), stamp: stamps }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         let seen = earliestHlcTime;
         for (const now of steps) {
@@ -59,8 +59,8 @@ describe('a hybrid logical clock', () => {
 });
 
 describe('stamps', () => {
-  it('are merged by minimum, in any order and as often as one likes', () => {
-    fc.assert(
+  it('are merged by minimum, in any order and as often as one likes', async () => {
+    await fc.assert(
       fc.property(stamps, stamps, stamps, (a, b, c) => {
         expect(mergeHlcStamps(a, b)).toEqual(mergeHlcStamps(b, a));
         expect(mergeHlcStamps(a, mergeHlcStamps(b, c))).toEqual(mergeHlcStamps(mergeHlcStamps(a, b), c));
@@ -80,8 +80,8 @@ describe('stamps', () => {
 });
 
 describe('a stamp that a client brings', () => {
-  it('is read as a replica tells it, and nothing else is one', () => {
-    fc.assert(
+  it('is read as a replica tells it, and nothing else is one', async () => {
+    await fc.assert(
       fc.property(stamps, (stamp) => {
         expect(parseHlcStamp(JSON.parse(JSON.stringify(stamp)))).toEqual(stamp);
       }),

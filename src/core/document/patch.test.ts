@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { canonicalJsonChunks } from './json/canonical-json.ts';
 import { buildDocumentFromFieldPaths } from './json/field-paths.ts';
@@ -11,14 +11,14 @@ function patched(body: string, patch: string): string {
   return [...canonicalJsonChunks(result, keysInSourceOrder(result), 100)].join('');
 }
 
-test('a patch changes the values at its paths, and no others', () => {
+test('a patch changes the values at its paths, and no others', async () => {
   const path = fc.constantFrom('a', 'b', 'c.a', 'c.__proto__', 'c.d.a', 'c.d.0', 'constructor.a');
   const change = fc.tuple(fc.constantFrom('set', 'unset', 'increment'), fc.integer());
   const flatten = (value: unknown, at: string[] = []): [string, unknown][] =>
     typeof value === 'object'
       ? Object.entries(value!).flatMap(([name, inner]) => flatten(inner, [...at, name]))
       : [[at.join('.'), value]];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.dictionary(path, fc.integer()), fc.dictionary(path, change), (values, changes) => {
       const model = new Map(Object.entries(values));
       const body = buildDocumentFromFieldPaths([...model].map(([at, value]) => [at.split('.'), value]));

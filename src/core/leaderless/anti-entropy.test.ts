@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { leafWithPath } from '../../../test/support/short-revisions.ts';
 import type { RevisionId } from '../document/graph/revision.ts';
@@ -145,7 +145,7 @@ describe('a round of anti-entropy', () => {
     expect(revisionTreeLeavesOf(ours.graphs.get('a')!, sha256Digest128).map((leaf) => leaf.revision)).toEqual(['2-b']);
   });
 
-  it('makes any two replicas equal, in requests of any size', () => {
+  it('makes any two replicas equal, in requests of any size', async () => {
     const edit = fc.record({
       side: fc.constantFrom('ours', 'theirs', 'both'),
       id: fc.constantFrom('a', 'b', 'c', 'd', 'e'),
@@ -156,7 +156,7 @@ describe('a round of anti-entropy', () => {
       nodesPerRequestMax: fc.integer({ min: 1, max: 3 }),
       bucketsPerRequestMax: fc.integer({ min: 1, max: 3 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(edit, { maxLength: 20 }), sizes, (edits, options) => {
         const [ours, theirs] = [new Replica(), new Replica()];
         for (const { side, id, digest, generation } of edits) {

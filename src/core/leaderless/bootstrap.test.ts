@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   bootstrapSourcesNeeded,
@@ -8,7 +8,7 @@ import {
 } from './bootstrap.ts';
 
 describe('an empty replica', () => {
-  it('has met a holder of every write that more than one replica acknowledged, whichever peers it asked', () => {
+  it('has met a holder of every write that more than one replica acknowledged, whichever peers it asked', async () => {
     const cases = fc.integer({ min: 2, max: 7 }).chain((n) =>
       fc.record({
         n: fc.constant(n),
@@ -19,7 +19,7 @@ describe('an empty replica', () => {
         ),
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(cases, ({ n, w, order }) => {
         // The wiped replica had confirmed the write too, so peers 0 to w - 2 hold it.
         const asked = order.slice(0, bootstrapSourcesNeeded({ n, w }));

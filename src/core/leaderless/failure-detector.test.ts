@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { failureDetectorDefaults } from '../../../simulation/leaderless/settings.ts';
 import { FailureDetector } from './failure-detector.ts';
@@ -18,10 +18,10 @@ const steady = Array.from({ length: 50 }, (_, index) => (index % 2 === 0 ? 950 :
 const ragged = Array.from({ length: 50 }, (_, index) => (index % 2 === 0 ? 300 : 1_700));
 
 describe('phi', () => {
-  it('is low while heartbeats come, and grows with the silence', () => {
+  it('is low while heartbeats come, and grows with the silence', async () => {
     const detector = new FailureDetector(failureDetectorDefaults);
     const last = beating(detector, steady);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(100_000), fc.nat(100_000), (a, b) => {
         const [less, more] = a <= b ? [a, b] : [b, a];
         expect(detector.phi('n1', last + less)).toBeLessThanOrEqual(detector.phi('n1', last + more));

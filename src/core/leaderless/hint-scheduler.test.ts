@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   defaultHintedHandoffLimits,
@@ -89,13 +89,13 @@ describe('the scheduler of hints', () => {
     expect(scheduler.begin('n2', 1_000)).toBe(true);
   });
 
-  it('counts what is there, keeps within its bytes, and forgets no owner, whatever happens', () => {
+  it('counts what is there, keeps within its bytes, and forgets no owner, whatever happens', async () => {
     const owner = fc.constantFrom('n1', 'n2');
     const happening = fc.oneof(
       fc.record({ kind: fc.constant('keep' as const), owner, bytes: fc.nat(400) }),
       fc.record({ kind: fc.constantFrom('begin', 'deliver', 'fail', 'drop', 'back'), owner }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(happening, { maxLength: 60 }), (list) => {
         const scheduler = new HintDeliveryScheduler(limits);
         const kept = new Map<string, number[]>([

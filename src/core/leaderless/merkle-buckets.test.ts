@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { RevisionId } from '../document/graph/revision.ts';
 import { sha256Digest128 } from '../runtime/digest.ts';
@@ -15,9 +15,9 @@ const values = fc.bigInt({ min: 0n, max: modulus - 1n });
 const hexOf = (value: bigint): string => value.toString(16).padStart(32, '0');
 
 describe('sums of 128 bits', () => {
-  it('are what whole numbers modulo 2^128 are', () => {
+  it('are what whole numbers modulo 2^128 are', async () => {
     const steps = fc.array(fc.tuple(fc.boolean(), values), { maxLength: 20 });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (changes) => {
         const sums = new MerkleSumArray(2);
         let expected = 0n;
@@ -41,8 +41,8 @@ describe('sums of 128 bits', () => {
     expect(sums.hex(0)).toBe(hexOf(0n));
   });
 
-  it('come back from their bytes', () => {
-    fc.assert(
+  it('come back from their bytes', async () => {
+    await fc.assert(
       fc.property(values, (value) => {
         const sums = new MerkleSumArray(2);
         sums.add(0, hexOf(value));

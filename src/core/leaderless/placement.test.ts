@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { sha256Digest128 } from '../runtime/digest.ts';
 import { computeReplicaPlacement } from './placement.ts';
@@ -6,8 +6,8 @@ import { computeReplicaPlacement } from './placement.ts';
 const names = fc.uniqueArray(fc.string({ minLength: 1 }), { minLength: 1, maxLength: 12 });
 
 describe('placement', () => {
-  it('is the same whatever the order in which the nodes are named', () => {
-    fc.assert(
+  it('is the same whatever the order in which the nodes are named', async () => {
+    await fc.assert(
       fc.property(names, fc.string(), (nodes, database) => {
         const one = computeReplicaPlacement({ database, nodes, n: 3 }, sha256Digest128);
         expect(computeReplicaPlacement({ database, nodes: nodes.toReversed(), n: 3 }, sha256Digest128)).toEqual(one);
@@ -16,8 +16,8 @@ describe('placement', () => {
     );
   });
 
-  it('keeps all owners but the one that went, whose place the first fallback node takes', () => {
-    fc.assert(
+  it('keeps all owners but the one that went, whose place the first fallback node takes', async () => {
+    await fc.assert(
       fc.property(names, fc.string(), (nodes, database) => {
         const { owners, fallbackNodes } = computeReplicaPlacement({ database, nodes, n: 3 }, sha256Digest128);
         const gone = owners[0]!;

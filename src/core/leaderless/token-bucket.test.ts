@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { createFullTokenBucket, spendTokens, tokenBucketWaitMs } from './token-bucket.ts';
 
@@ -12,9 +12,9 @@ describe('a pace', () => {
     expect(tokenBucketWaitMs(spendTokens(begun, 2_000, 0), 1_500)).toBe(500);
   });
 
-  it('is kept over any span of time, but for one burst and the last thing', () => {
+  it('is kept over any span of time, but for one burst and the last thing', async () => {
     const works = fc.array(fc.record({ cost: fc.nat(2_000), pauseMs: fc.nat(3_000) }), { minLength: 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(works, (list) => {
         let bucket = createFullTokenBucket(pace, 0);
         let [now, spent] = [0, 0];

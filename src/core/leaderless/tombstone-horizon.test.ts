@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { computeTombstoneHorizon, type FeedReaderCheckpoint, selectExpiredTombstones } from './tombstone-horizon.ts';
 
@@ -33,10 +33,10 @@ describe('the horizon below which tombstones are forgotten', () => {
     expect(horizon(80, [60], checkpoint(3, horizonMs))).toBe(3);
   });
 
-  it('is never past anybody who is waited for', () => {
+  it('is never past anybody who is waited for', async () => {
     const owners = fc.array(fc.option(fc.nat(100), { nil: undefined }), { maxLength: 4 });
     const checkpoints = fc.array(fc.record({ through: fc.nat(100), quietMs: fc.nat(3_000) }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(100), owners, checkpoints, (sequence, places, list) => {
         const through = horizon(sequence, places, ...list.map((one) => checkpoint(one.through, one.quietMs)));
         const awaited = list.filter(({ quietMs }) => quietMs <= horizonMs).map((one) => one.through);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   addQuorumWriteReply,
@@ -168,8 +168,8 @@ describe('any write', () => {
     return addQuorumWriteReply(state, { from, kind }).state;
   }
 
-  it('is met exactly when enough of the right nodes are durable, and stays so', () => {
-    fc.assert(
+  it('is met exactly when enough of the right nodes are durable, and stays so', async () => {
+    await fc.assert(
       fc.property(plans, happenings, (chosen, list) => {
         let state = startQuorumWrite(chosen).state;
         const durable = new Set<string>();
@@ -192,8 +192,8 @@ describe('any write', () => {
     );
   });
 
-  it('leaves every owner, once it is over, with the write or with a hint, if anybody has it', () => {
-    fc.assert(
+  it('leaves every owner, once it is over, with the write or with a hint, if anybody has it', async () => {
+    await fc.assert(
       fc.property(plans, happenings, (chosen, list) => {
         const state = endQuorumWriteWait(list.reduce(applyHappening, startQuorumWrite(chosen).state));
         const durables = state.asked.filter(({ status }) => status === 'durable');

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { compileCachingRegex, compileRegex, regexInputLengthMax } from './regex.ts';
 import { regexPatternLengthMax } from './regex-parser.ts';
@@ -44,8 +44,8 @@ const patterns = fc.letrec<{ any: string; atom: string }>((tie) => ({
 const texts = fc.string({ unit: fc.constantFrom('a', 'b', 'c', '1', ' ', '.', '-', 'é', 'A'), maxLength: 6 });
 
 describe('a regular expression', () => {
-  it("matches what the engine's own would", () => {
-    fc.assert(
+  it("matches what the engine's own would", async () => {
+    await fc.assert(
       fc.property(patterns, texts, fc.boolean(), (pattern, text, ignoreCase) => {
         const expected = new RegExp(pattern, ignoreCase ? 'i' : '').test(text);
         expect(compileRegex(ignoreCase ? `(?i)${pattern}` : pattern)(text)).toBe(expected);
@@ -54,10 +54,10 @@ describe('a regular expression', () => {
     );
   });
 
-  it('matches the same texts when it remembers its steps', () => {
+  it('matches the same texts when it remembers its steps', async () => {
     const unit = fc.constantFrom('a', 'b', 'A', '1', ' ', '\n', 'é', '\u{1f600}', '\ud83d');
     const many = fc.array(fc.string({ unit, maxLength: 6 }), { minLength: 20, maxLength: 20 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom('', '(?i)', '(?m)', '(?s)'), patterns, many, (options, pattern, all) => {
         expect(all.map(compileCachingRegex(options + pattern))).toEqual(all.map(compileRegex(options + pattern)));
       }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { matchesSelector } from 'pouchdb-selector-core';
 import { describe, expect, it } from 'vitest';
 import { TercetError } from '../errors/errors.ts';
@@ -50,8 +50,8 @@ const selectors = fc.oneof(
 );
 
 describe('a selector', () => {
-  it('matches what PouchDB matches, where a field is there', () => {
-    fc.assert(
+  it('matches what PouchDB matches, where a field is there', async () => {
+    await fc.assert(
       fc.property(documents, selectors, (document, selector) => {
         expect(compileSelector(selector)(document)).toBe(matchesSelector(document, selector));
       }),

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { loadCollationTable } from '../../server/indexes/thread/collation.ts';
 import { compareCollatedWithTieBreak } from './collation.ts';
@@ -41,12 +41,12 @@ describe('the order of texts', () => {
     ['Chinese and Japanese', [0x4e00, 0x9fff], [0x3040, 0x30ff], [0x20000, 0x2a6df]],
     ['Arabic, Hebrew, Hindi and Thai', [0x5d0, 0x5ea], [0x620, 0x64a], [0x905, 0x939], [0xe01, 0xe4e]],
     ['letters with marks', [0x61, 0x66], [0x300, 0x345]],
-  ] as [string, ...[number, number][]][])('is that of ICU for %s', (_, ...ranges) => {
+  ] as [string, ...[number, number][]][])('is that of ICU for %s', async (_, ...ranges) => {
     const character = fc
       .oneof(...ranges.map(([min, max]) => fc.integer({ min, max })))
       .map((codePoint) => String.fromCodePoint(codePoint));
     const text = fc.array(character, { maxLength: 6 }).map((characters) => characters.join(''));
-    fc.assert(
+    await fc.assert(
       fc.property(text, text, (a, b) => {
         expect(compare(a, b)).toBe(Math.sign(collator.compare(a, b)));
         expect(compare(a + b, a)).toBe(Math.sign(collator.compare(a + b, a)));
@@ -97,9 +97,9 @@ describe('the order of values', () => {
     expect([...ordered].reverse().sort(compare)).toEqual(ordered);
   });
 
-  it('is that of comparing them', () => {
+  it('is that of comparing them', async () => {
     const value = fc.jsonValue({ maxDepth: 3 }).filter((one) => !JSON.stringify(one).includes('{'));
-    fc.assert(
+    await fc.assert(
       fc.property(value, value, (a, b) => {
         const expected = Math.sign(compareCollatedWithTieBreak(a, b));
         // Texts that differ only in code units have the same key.

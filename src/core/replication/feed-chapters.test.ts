@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   appendFeedChapter,
@@ -25,8 +25,8 @@ const runs = fc.array(fc.record({ kept: fc.double({ min: 0, max: 1, noNaN: true 
   maxLength: 12,
 });
 
-test('whatever a disk forgets, a sequence counts only for those who have seen the first changes of the feed', () => {
-  fc.assert(
+test('whatever a disk forgets, a sequence counts only for those who have seen the first changes of the feed', async () => {
+  await fc.assert(
     fc.property(runs, (story) => {
       let change = 0;
       const readers: Reader[] = [];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   downsamplePreSwitchSequenceMappings,
@@ -34,9 +34,9 @@ test.each([
   expect(translatePreSwitchFeedPosition([base, other], { incarnation, place, chapter })).toBe(expected);
 });
 
-test('few landmarks stay, and no reader repeats more than half of what lies ahead of it', () => {
+test('few landmarks stay, and no reader repeats more than half of what lies ahead of it', async () => {
   const pages = fc.array(fc.integer({ min: 1, max: 300 }), { minLength: 1, maxLength: 20 });
-  fc.assert(
+  await fc.assert(
     fc.property(pages, (lengths) => {
       let landmarks: readonly PreSwitchSequenceMapping[] = [];
       let end = 0;

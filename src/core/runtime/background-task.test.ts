@@ -1,5 +1,5 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { TestClock } from '../../../test/support/test-clock.ts';
 import { BackgroundTask, type NextTaskRun, type RetryBackoff } from './background-task.ts';
@@ -143,7 +143,7 @@ function driven({ backoff, pace }: Settings) {
 
 test('runs, waits, retries and closes as its rules say, in any order of events', async () => {
   const settings = fc.record({ pace: maybe(later), backoff: maybe(backoffs) });
-  const law = fc.asyncProperty(settings, fc.array(steps, { size: 'medium' }), async (chosen, story) => {
+  const law = fc.property(settings, fc.array(steps, { size: 'medium' }), async (chosen, story) => {
     const [model, real] = [new Model(chosen), driven(chosen)];
     for (const step of story) {
       model.take(step);

@@ -1,5 +1,5 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { TestClock } from '../../../test/support/test-clock.ts';
 import { createSharedDnsResolver, slowDnsLookupMs } from './dns-lookups.ts';
@@ -52,7 +52,7 @@ it('a peer that was reached before is found within a moment, whichever others di
     ms: fc.constantFrom(0, 3_000, deadMs),
   });
   await fc.assert(
-    fc.asyncProperty(fc.array(step), async (steps) => {
+    fc.property(fc.array(step), async (steps) => {
       const addresses = new Map(['n1', ...others].map((name) => [name, `address of ${name}`]));
       const dns = openDns(addresses);
       dns.connect('n1');

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { FairQueue } from './fair-queue.ts';
 
@@ -8,7 +8,7 @@ const steps = fc.record({
   item: fc.constantFrom(...tenants.flatMap((tenant) => [1, 2, 3, 4].map((id) => ({ tenant, id })))),
 });
 
-test('serves the items of a tenant in order and once, and nobody twice while another tenant waits', () => {
+test('serves the items of a tenant in order and once, and nobody twice while another tenant waits', async () => {
   const holdsLaws = fc.property(fc.array(steps, { size: 'medium' }), (story) => {
     const queue = new FairQueue<(typeof story)[number]['item']>();
     /** The model: all waiting items, oldest first, and who was served while each tenant has waited. */
@@ -40,5 +40,5 @@ test('serves the items of a tenant in order and once, and nobody twice while ano
       if (kind === 'shift' && !gone) expect(queue.hasTenants).toBe(false);
     }
   });
-  fc.assert(holdsLaws);
+  await fc.assert(holdsLaws);
 });

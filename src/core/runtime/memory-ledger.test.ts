@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { MemoryLedger } from './memory-ledger.ts';
 
@@ -6,7 +6,7 @@ const tenants = ['anna', 'ben', undefined];
 /** The number of a reservation, and its new size. */
 const steps = fc.tuple(fc.nat(8), fc.oneof(fc.constant(0), fc.nat(1_000)));
 
-test('counts the sum of the open reservations, however often each is changed or released', () => {
+test('counts the sum of the open reservations, however often each is changed or released', async () => {
   const holdsLaw = fc.property(fc.array(steps, { size: 'medium' }), (story) => {
     const ledger = new MemoryLedger();
     const reservations = Array.from({ length: 9 }, (_, id) => ({ id, tenant: tenants[id % 3], bytes: 0 }));
@@ -28,5 +28,5 @@ test('counts the sum of the open reservations, however often each is changed or 
       expect(oldest).toBe([...open.keys()].find(({ tenant }) => tenant === oldest?.tenant));
     }
   });
-  fc.assert(holdsLaw);
+  await fc.assert(holdsLaw);
 });

@@ -184,14 +184,11 @@ async function stop({ exited, state, worker }: RunningWorker): Promise<void> {
 
 /**
  * The URL that starts the module. It is no file, because a thread inherits `--input-type`, with which Node refuses to start a file.
- * When the sources themselves run, as in tests, it loads their TypeScript loader first.
  *
- * Compiled code is imported statically. While a thread awaits `import()`, Deno may drop its first request for want of a listener.
+ * The module is imported statically. While a thread awaits `import()`, Deno may drop its first request for want of a listener.
  */
 function entryOf(module: URL): URL {
-  const quoted = (ending: string) => JSON.stringify(module.href + ending);
-  const code = import.meta.url.endsWith('.ts')
-    ? `import { register } from ${JSON.stringify(import.meta.resolve('tsx/esm/api'))}; register(); await import(${quoted('.ts')});`
-    : `import ${quoted('.js')};`;
+  const ending = import.meta.url.endsWith('.ts') ? '.ts' : '.js';
+  const code = `import ${JSON.stringify(module.href + ending)};`;
   return new URL(`data:text/javascript,${encodeURIComponent(code)}`);
 }

@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events';
 import { performance } from 'node:perf_hooks';
 import { setImmediate as nextLook } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { prioritizeNewConnections, runInTimeSlices, type Tenant, yieldIfTimeSliceOver } from './time-slices.ts';
 
@@ -70,7 +70,7 @@ describe('time slices', () => {
 
   it('let the event loop look for events after 30 ms at most, however much work waits', async () => {
     await fc.assert(
-      fc.asyncProperty(crowds, async (crowd) => {
+      fc.property(crowds, async (crowd) => {
         let longestMs = 0;
         await whileBusy(crowd, async () => {
           for (let looks = 0; looks < 30; looks += 1) {
@@ -87,7 +87,7 @@ describe('time slices', () => {
 
   it('give busy tenants equal time, within a step for each slice, however many jobs each has', async () => {
     await fc.assert(
-      fc.asyncProperty(crowds, async (crowd) => {
+      fc.property(crowds, async (crowd) => {
         const usedMs = await whileBusy(crowd, async (usedSoFar) => {
           // Counting begins when every tenant has had its first turn as a newcomer.
           for (const _tenant of crowd) await nextLook();
@@ -116,7 +116,7 @@ describe('time slices', () => {
 
   it('serve a newcomer before all busy tenants', async () => {
     await fc.assert(
-      fc.asyncProperty(crowds, async (crowd) => {
+      fc.property(crowds, async (crowd) => {
         let waitedMs = Number.NaN;
         await whileBusy(crowd, async () => {
           for (const _tenant of crowd) await nextLook();

@@ -227,7 +227,8 @@ export function createTlsContextWithCa(name: string, ca: Buffer): tls.SecureCont
       .match(/-----BEGIN [^-]+-----[^-]+-----END [^-]+-----/g) ?? [];
   if (own.length === 0) throw new OptionsError(`${name} holds no certificate in PEM form.`);
   for (const each of own) attempt(`${name} holds a certificate that cannot be read`, () => new X509Certificate(each));
-  return tls.createSecureContext({ ca: [...systemAuthorities(), ...own] });
+  // The option `ca` replaces the authorities of the system, so it has to contain them too.
+  return tls.createSecureContext({ ca: [...tls.getCACertificates('default'), ...own] });
 }
 
 /** For a command, which reads the file of `--tls-ca` only once. @throws OptionsError */
@@ -241,13 +242,6 @@ export function readTlsConnectOptions(caPath: string | undefined): TlsConnectOpt
   }
   const secureContext = createTlsContextWithCa(`${caPath} (--tls-ca)`, ca);
   return () => ({ secureContext });
-}
-
-/** The option `ca` replaces the authorities of the system, so it has to contain them too. */
-function systemAuthorities(): readonly string[] {
-  // Node 22 and later also give the authorities of NODE_EXTRA_CA_CERTS.
-  const { getCACertificates } = tls as { getCACertificates?: (type: 'default') => readonly string[] };
-  return getCACertificates?.('default') ?? tls.rootCertificates;
 }
 
 function attempt<Result>(failed: string, work: () => Result): Result {

@@ -3,11 +3,11 @@ import { OptionsError } from '../config/config.ts';
 import { checkNodeJsVersion, isEarlierRelease } from './version.ts';
 
 test('refuses a Node that is too old, and names the version that is needed', () => {
-  for (const old of ['18.20.8', '20.18.3']) {
+  for (const old of ['20.20.2', '25.9.0']) {
     expect(() => checkNodeJsVersion(old)).toThrow(OptionsError);
-    expect(() => checkNodeJsVersion(old)).toThrow(`This is Node ${old}, and Tercet needs Node 20.19 or newer.`);
+    expect(() => checkNodeJsVersion(old)).toThrow(`This is Node ${old}, and Tercet needs Node 26 or newer.`);
   }
-  for (const current of ['20.19.0', '22.0.0', process.versions.node]) checkNodeJsVersion(current);
+  for (const current of ['26.0.0', '100.0.0', process.versions.node]) checkNodeJsVersion(current);
 });
 
 test('orders releases by their numbers', () => {

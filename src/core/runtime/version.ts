@@ -15,13 +15,11 @@ export const packageVersion = manifest.version;
 
 /**
  * For programs that embed a node. For users of the command, scripts/tercet.mjs checks this before it loads any newer code.
- * @throws OptionsError for a version of Node on which a node would start, and then fail at the first write
+ * @throws OptionsError for a version of Node on which a node might start, and then fail at its work
  */
 export function checkNodeJsVersion(running: string): void {
-  const [major = 0, minor = 0] = numbersOf(running);
   const needed = manifest.engines.node.replace('>=', '');
-  const [majorMin = 0, minorMin = 0] = numbersOf(needed);
-  if (major > majorMin || (major === majorMin && minor >= minorMin)) return;
+  if (!isEarlierRelease(running, needed)) return;
   throw new OptionsError(`This is Node ${running}, and Tercet needs Node ${needed} or newer.`);
 }
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { generationOf, type RevisionId } from '../document/graph/revision.ts';
 import {
@@ -36,16 +36,16 @@ const piece = fc.constantFrom(
 const text = fc.array(piece, { maxLength: 20, size: 'max' }).map((all) => all.join(''));
 
 describe('a delta of texts', () => {
-  it('leads from any text to any other one, and splits no character', () => {
+  it('leads from any text to any other one, and splits no character', async () => {
     const property = fc.property(text, text, (base, next) => {
       const delta = computeTextDelta(base, next);
       expect(applyTextDelta(base, delta)).toBe(next);
       expect(delta.filter((step) => typeof step === 'string' && !step.isWellFormed())).toEqual([]);
     });
-    fc.assert(property, { numRuns: 500 });
+    await fc.assert(property, { numRuns: 500 });
   });
 
-  it('grows with the edits, and not with a list of similar records', () => {
+  it('grows with the edits, and not with a list of similar records', async () => {
     const record = (number: number) => ({
       done: false,
       labels: ['home', 'soon'],
@@ -62,7 +62,7 @@ describe('a delta of texts', () => {
       const delta = computeTextDelta(JSON.stringify([records, 1]), JSON.stringify([edited, 2]));
       expect(JSON.stringify(delta).length).toBeLessThan(20 + 250 * edits.length);
     });
-    fc.assert(property, { numRuns: 100 });
+    await fc.assert(property, { numRuns: 100 });
   });
 });
 
@@ -79,14 +79,14 @@ describe('a delta of a revision', () => {
     { requiredKeys: ['body'] },
   );
 
-  it('gives the content from its base, and from another base the content or nothing', () => {
+  it('gives the content from its base, and from another base the content or nothing', async () => {
     const property = fc.property(content, content, content, (base, next, other) => {
       const delta = encodeRevisionDelta({ ...base, rev }, next, digest);
       fc.pre(delta !== undefined);
       expect(decodeRevisionDelta(base, overTheLine(delta), digest)).toEqual(next);
       expect(decodeRevisionDelta(other, overTheLine(delta), digest) ?? next).toEqual(next);
     });
-    fc.assert(property, { numRuns: 200 });
+    await fc.assert(property, { numRuns: 200 });
   });
 
   it('is short for one more byte in the state of a shared text', () => {
@@ -121,7 +121,7 @@ describe('a delta of a document', () => {
       user: 'anna',
     }));
 
-  it('brings a receiver of the former state to the graph and the versions of the whole document', () => {
+  it('brings a receiver of the former state to the graph and the versions of the whole document', async () => {
     const writes = fc.array(write, { minLength: 1, maxLength: 8 });
     const property = fc.property(writes, writes, (earlier, later) => {
       const before = earlier.reduce(grow, emptyRevisionGraph);
@@ -136,7 +136,7 @@ describe('a delta of a document', () => {
       const joined = unionRevisionGraphs(before, parseRevisionHistory(decoded.history));
       expect(formatRevisionHistory(joined.nodes)).toBe(document.history);
     });
-    fc.assert(property, { numRuns: 500 });
+    await fc.assert(property, { numRuns: 500 });
   });
 
   it('names no history for an ordinary edit, which its author decodes without the base', () => {

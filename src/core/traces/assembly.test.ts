@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { assembleWriteTrace } from './assembly.ts';
 import type { NodeTraceRecord } from './trace.ts';
@@ -38,8 +38,8 @@ function records({ ahead = 0, error = 0 } = {}): readonly NodeTraceRecord[] {
   ];
 }
 
-test('causes come before their effects whatever the clocks, and times within a node stay', () => {
-  fc.assert(
+test('causes come before their effects whatever the clocks, and times within a node stay', async () => {
+  await fc.assert(
     fc.property(fc.record({ ahead: fc.integer(), error: fc.integer({ min: -5_000, max: 5_000 }) }), (clock) => {
       const { events, uncertainty_us: uncertainty } = assembleWriteTrace(records(clock))!;
       expect(events.map(({ cause }) => cause)).toEqual([undefined, 0, 1, 2, 3, 4, 5]);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { createBlockChecksums, DamagedBytesError } from './block-checksums.ts';
 import { type PeerFrame, PeerFrameReader, packFramesIntoBuffers } from './peer-frames.ts';
@@ -43,14 +43,14 @@ function receive(
   }
 }
 
-test('sound frames come out as they went in, however the stream was cut', () => {
+test('sound frames come out as they went in, however the stream was cut', async () => {
   const property = fc.property(flushes, cuts, (sent, lengths) => {
     expect(receive(Buffer.concat(send(sent)), lengths)).toEqual({
       frames: sent.flat().map(describeFrame),
       isDamaged: false,
     });
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 const damages: Record<string, (before: Buffer, part: Buffer, after: Buffer) => Buffer[]> = {
@@ -60,7 +60,7 @@ const damages: Record<string, (before: Buffer, part: Buffer, after: Buffer) => B
   overtaken: (before, part, after) => [before, after.subarray(0, part.length), part, after.subarray(part.length)],
 };
 
-test.each(Object.entries(damages))('of a stream with %s bytes, only a sound beginning comes out', (_, damage) => {
+test.each(Object.entries(damages))('of a stream with %s bytes, only a sound beginning comes out', async (_, damage) => {
   const property = fc.property(
     flushes,
     cuts,
@@ -83,7 +83,7 @@ test.each(Object.entries(damages))('of a stream with %s bytes, only a sound begi
       expect(isDamaged).toBe(!arrived.equals(stream));
     },
   );
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 const hello = [[{ kind: 17, id: 7, body: Buffer.from('{"euros":100}') }]];

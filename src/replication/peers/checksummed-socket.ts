@@ -33,7 +33,7 @@ export class ChecksummedSocket extends Duplex {
     if ('encrypted' in socket) Object.assign(this, { encrypted: true });
     socket.setNoDelay(true).pause();
     if (head.length > 0) socket.unshift(head);
-    socket.on('data', (chunk) => this.#receive(chunk)).on('end', () => this.push(null));
+    socket.on('data', (chunk: Buffer) => this.#receive(chunk)).on('end', () => this.push(null));
     socket.on('timeout', () => this.emit('timeout')).on('error', (error) => this.destroy(error));
     // After an orderly end, the reader still gets the bytes that wait here.
     socket.on('close', () =>

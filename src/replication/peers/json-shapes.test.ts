@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type JsonShape, json } from './json-shapes.ts';
 import { MalformedMessageError } from './peer-frames.ts';
@@ -46,13 +46,13 @@ const anyLeaf = fc.oneof(
   fc.constantFrom(null, 1).map((value) => leaf(json.number.nullable(), value, '1')),
 );
 
-it('gives back every value that fits, with its unknown fields, and names the path of a wrong part', () => {
+it('gives back every value that fits, with its unknown fields, and names the path of a wrong part', async () => {
   const law = fc.property(anyLeaf, fc.array(fc.constantFrom(...nestings), { maxLength: 5 }), (first, steps) => {
     const { faults, shape, value } = steps.reduce((inner, nest) => nest(inner), first);
     expect(shape.decode(shape.encode(value))).toEqual(value);
     for (const [path, wrong] of faults) expect(() => shape.decode(shape.encode(wrong))).toThrow(`body${path} is not `);
   });
-  fc.assert(law);
+  await fc.assert(law);
 });
 
 it.each([

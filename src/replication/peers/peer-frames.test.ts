@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { MalformedMessageError, type PeerFrame, PeerFrameReader, packFramesIntoBuffers } from './peer-frames.ts';
 
@@ -15,7 +15,7 @@ function plain(frames: Iterable<PeerFrame>) {
   return [...frames].map(({ kind, id, body }) => ({ kind, id, body: Buffer.from(body).toString('base64') }));
 }
 
-test('frames come out as they went in, however the stream was cut', () => {
+test('frames come out as they went in, however the stream was cut', async () => {
   const property = fc.property(
     fc.array(frame, { maxLength: 12 }),
     fc.array(fc.integer({ min: 1, max: 50_000 }), { minLength: 1, maxLength: 20 }),
@@ -31,7 +31,7 @@ test('frames come out as they went in, however the stream was cut', () => {
       expect(read).toEqual(plain(frames));
     },
   );
-  fc.assert(property, { numRuns: 100 });
+  await fc.assert(property, { numRuns: 100 });
 });
 
 test('a long frame arrives in a place of its own, and those around it are whole', () => {

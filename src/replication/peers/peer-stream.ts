@@ -109,7 +109,7 @@ export class PeerStream {
     socket.on('end', () => socket.destroy());
     socket.on('drain', () => this.#flush());
     // The HTTP server hands a socket over paused.
-    socket.on('data', (chunk) => this.#read(chunk)).resume();
+    socket.on('data', (chunk: Buffer) => this.#read(chunk)).resume();
     if (head.length > 0) this.#read(head);
     this.#scheduleHeartbeat();
   }

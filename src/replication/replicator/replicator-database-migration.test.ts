@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { openTestDatabases, writeDocument } from '../../../test/support/memory-database.ts';
 import { failure } from '../../core/errors/errors.ts';
@@ -63,7 +63,7 @@ const untilMoved = (databases: Databases) =>
 test('each stored replication arrives once and a deleted one stays away, wherever moves break off', async () => {
   const ofNode = fc.dictionary(fc.constantFrom('a', 'b', 'c'), fc.constantFrom('x', 'y', 'z'));
   const fates = fc.array(fc.constantFrom('written', 'lost', 'unanswered', 'deleted by a user'), { maxLength: 12 });
-  const law = fc.asyncProperty(fc.array(ofNode, { minLength: 1, maxLength: 3 }), fates, async (stored, drawn) => {
+  const law = fc.property(fc.array(ofNode, { minLength: 1, maxLength: 3 }), fates, async (stored, drawn) => {
     const databases = await openShared();
     const shared = databases.get('_replicator');
     const expected = new Set<string>();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { memoryStorage } from '../device/storage/memory-storage.ts';
 import { ByteBlob } from './byte-blob.ts';
@@ -7,7 +7,7 @@ import { withStoredCookies } from './stored-cookies.ts';
 import { Utf8Decoder } from './utf8-decoder.ts';
 import { fetchByXhr } from './xhr-fetch.ts';
 
-it("decodes any bytes in any pieces as Node's TextDecoder does", () => {
+it("decodes any bytes in any pieces as Node's TextDecoder does", async () => {
   const edges = fc.constantFrom(0x41, 0x80, 0x8f, 0x90, 0x9f, 0xa0, 0xbf, 0xc1, 0xc2, 0xe0, 0xed, 0xf0, 0xf4, 0xf5);
   const letter = fc.oneof(fc.string({ unit: 'binary', maxLength: 2 }), fc.constant('\ufeff'));
   const part = fc.oneof(
@@ -22,7 +22,7 @@ it("decodes any bytes in any pieces as Node's TextDecoder does", () => {
       return error instanceof TypeError;
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(part), fc.integer({ min: 1, max: 9 }), options, (parts, step, options) => {
       const bytes = Uint8Array.from(parts.flat());
       const inPieces = () => {
@@ -49,7 +49,7 @@ it("has the bytes of Node's Blob, for any parts and slices", async () => {
   );
   const place = fc.option(fc.integer({ min: -60, max: 60 }), { nil: undefined });
   await fc.assert(
-    fc.asyncProperty(fc.array(part), place, place, async (parts, start, end) => {
+    fc.property(fc.array(part), place, place, async (parts, start, end) => {
       const [ours, model] = [new ByteBlob(parts).slice(start, end), new Blob(parts).slice(start, end)];
       expect([ours.size, await ours.bytes()]).toEqual([model.size, new Uint8Array(await model.arrayBuffer())]);
     }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createDecoder, readVarUint, readVarUint8Array } from 'lib0/decoding';
 import { expect, it } from 'vitest';
 import { Awareness, applyAwarenessUpdate } from 'y-protocols/awareness';
@@ -11,7 +11,7 @@ import { liveEditingLimits } from './limits.ts';
 
 it('sends no cursor ahead of its text, whatever is typed while a broadcast is under way', () =>
   fc.assert(
-    fc.asyncProperty(fc.array(fc.integer({ min: 1, max: 3 }), { minLength: 1 }), async (bursts) => {
+    fc.property(fc.array(fc.integer({ min: 1, max: 3 }), { minLength: 1 }), async (bursts) => {
       const [writer, reader] = [new Awareness(new Doc()), new Awareness(new Doc())];
       const [typed, shown] = [writer.doc.getText(), reader.doc.getText()];
       const burstsLeft = [...bursts];

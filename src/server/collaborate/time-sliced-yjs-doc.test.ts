@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, onTestFinished } from 'vitest';
 import {
   applyUpdate,
@@ -44,7 +44,7 @@ const moves = fc.array(
 
 it('ends as Yjs does and tells of every change, in whatever order the edits come', () =>
   fc.assert(
-    fc.asyncProperty(moves, async (all) => {
+    fc.property(moves, async (all) => {
       const people = [new Doc(), new Doc(), new Doc()];
       const sent: { readonly arrival: number; readonly update: Uint8Array }[] = [];
       for (const { arrival, at, kind, who, words } of all) {
@@ -97,7 +97,7 @@ it('puts the pieces of returning editors where Yjs does, and Yjs passes few othe
   });
   const authors = fc.shuffledSubarray([1, 2, 3, 4], { minLength: 4 });
   await fc.assert(
-    fc.asyncProperty(authors, fc.nat(4), moves, async (ids, at, all) => {
+    fc.property(authors, fc.nat(4), moves, async (ids, at, all) => {
       const [expected, text] = [new Doc(), new TimeSlicedYjsDoc()];
       const listener = listenTo(text);
       watched = text.doc;

@@ -1,6 +1,6 @@
 /** Random requests of four people and a server admin change a `_security`, and a plain table beside it. Both must agree. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { limits } from '../../core/config/config.ts';
 import { TercetError } from '../../core/errors/errors.ts';
@@ -166,7 +166,7 @@ function next(security: SecurityObject, step: Step, nowMs: number): SecurityObje
 const stored = (security: SecurityObject) =>
   decodeDatabaseSettings(encodeDatabaseSettings({ ...defaultDatabaseSettings, security })).security;
 
-test('any requests give the answers, rights, invitations and title of the model, and never a public database', () => {
+test('any requests give the answers, rights, invitations and title of the model, and never a public database', async () => {
   const seen = new Set<string>();
   const property = fc.property(fc.array(anyStep, { maxLength: 40, size: 'max' }), (steps) => {
     const model = new Model();
@@ -199,7 +199,7 @@ test('any requests give the answers, rights, invitations and title of the model,
       });
     }
   });
-  fc.assert(property, { numRuns: 600 });
+  await fc.assert(property, { numRuns: 600 });
   expect([...seen]).toEqual(
     expect.arrayContaining(['set 403', 'set 404', 'set 409', 'join 403', 'invite 403', 'title 403', 'depart deleted']),
   );
@@ -264,8 +264,8 @@ test('a manager whom an admin has taken out of `members` has no right', () => {
   ).toBe('none');
 });
 
-test('whatever JSON an earlier release has stored under the new names gives no right', () => {
-  fc.assert(
+test('whatever JSON an earlier release has stored under the new names gives no right', async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), (value) => {
       const security = {
         ...defaultDatabaseSettings.security,

@@ -96,7 +96,9 @@ export class S3Client {
       url: url.href,
       headers: {
         ...request.headers,
-        'x-amz-content-sha256': Buffer.from(await subtle.digest('SHA-256', body)).toString('hex'),
+        'x-amz-content-sha256': Buffer.from(await subtle.digest('SHA-256', body as Uint8Array<ArrayBuffer>)).toString(
+          'hex',
+        ),
         // Some stores do not compare the SHA-256 with the body, but all compare the MD5.
         ...(action === 'create' && {
           'content-md5': createHash('md5').update(body).digest('base64'),

@@ -3,7 +3,7 @@
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { writeFormat1DataDirectory } from '../../../test/support/format-1-directories.ts';
 import { openLevelDbStore } from './leveldb-store.ts';
@@ -85,7 +85,7 @@ test('keys and values of any bytes come through', async () => {
   let run = 0;
   const parent = directory;
   await fc.assert(
-    fc.asyncProperty(entries, async (pairs) => {
+    fc.property(entries, async (pairs) => {
       run += 1;
       directory = join(parent, String(run));
       await writeFormat1DataDirectory(directory, pairs);

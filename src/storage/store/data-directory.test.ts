@@ -66,7 +66,7 @@ async function openingElsewhere(): Promise<string> {
   const script = `
     import { openLevelDbStore } from ${JSON.stringify(join(import.meta.dirname, 'leveldb-store.ts'))};
     openLevelDbStore(${JSON.stringify(directory)}, { createdBy: '1.2.3' }).catch((error) => console.log(error.kind));`;
-  const args = ['--import', 'tsx', '--input-type=module', '--eval', script];
+  const args = ['--input-type=module', '--eval', script];
   return (await promisify(execFile)(process.execPath, args)).stdout;
 }
 

@@ -1,7 +1,7 @@
 /** The law: a key that the store has is never said to be missing. */
 
 import { setImmediate as nextTick } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { KeyExistenceFilter } from './key-existence-filter.ts';
 import { DatabaseKeyBuilder, databaseKeyKinds, databaseKeyRange } from './keys.ts';
@@ -48,7 +48,7 @@ test('never misses a key, whatever is written, deleted, learned or forgotten mea
     some: fc.tuple(fc.nat(150), fc.nat(50)).map(([from, count]) => ids(from, count)),
   });
   let answered = 0;
-  const law = fc.asyncProperty(fc.array(step, { size: 'medium' }), async (steps) => {
+  const law = fc.property(fc.array(step, { size: 'medium' }), async (steps) => {
     const { known, write } = watchedStore(1_500);
     const model = [new Set<number>(), new Set<number>()];
     for (const { database, kind, some } of steps) {

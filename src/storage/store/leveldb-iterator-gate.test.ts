@@ -1,12 +1,12 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LevelDbIteratorGate } from './leveldb-iterator-gate.ts';
 
 test('no iterator is open while LevelDB may flush a write that it lacks, and everybody gets a turn', async () => {
   const counts = fc.record({ writes: fc.nat(6), readers: fc.nat(3), compactions: fc.nat(2) });
   await fc.assert(
-    fc.asyncProperty(fc.scheduler(), counts, async (scheduler, { compactions, readers, writes }) => {
+    fc.property(fc.scheduler(), counts, async (scheduler, { compactions, readers, writes }) => {
       const gate = new LevelDbIteratorGate();
       const pause = () => scheduler.schedule(Promise.resolve());
       // The worst LevelDB: it shows a write as late, and flushes it as early, as it may.

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { cp, mkdtemp, readdir, readFile, rm, stat, unlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type DiskDamageEvent, type LevelDbStore, openLevelDbStore } from './leveldb-store.ts';
 import type { KeyValueStore, StoreOperation } from './store.ts';
@@ -68,7 +68,7 @@ describe('a power cut', () => {
     });
     let round = 0;
     await fc.assert(
-      fc.asyncProperty(cut, async ({ acknowledged, written, lostPages }) => {
+      fc.property(cut, async ({ acknowledged, written, lostPages }) => {
         const start = synced[acknowledged]!;
         const end = synced[acknowledged + 1]!;
         const torn = Buffer.from(bytes.subarray(0, start + Math.floor((end - start) * written)));
@@ -151,7 +151,7 @@ describe('damage', () => {
       change: fc.integer({ min: 1, max: 255 }),
     });
     await fc.assert(
-      fc.asyncProperty(damage, async ({ change: by, name, share }) => {
+      fc.property(damage, async ({ change: by, name, share }) => {
         for (const [file, text] of files) await writeFile(join(directory, 'data', 'level', file), text, 'latin1');
         await change(join(directory, 'data', 'level', name), (bytes) => {
           bytes[Math.floor(bytes.length * share)]! ^= by;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { compareStoreKeys, SortedKeyValueMap } from './sorted-key-value-map.ts';
 
@@ -20,14 +20,14 @@ test('keys are ordered by their bytes, and a prefix comes first', () => {
   expect([...ordered].reverse().sort(compareStoreKeys)).toEqual(ordered);
 });
 
-test('thousands of entries, put and deleted in any order, stay in order; snapshots stay as they were', () => {
+test('thousands of entries, put and deleted in any order, stay in order; snapshots stay as they were', async () => {
   const step = fc.record({
     first: fc.nat(3_000),
     count: fc.nat(800),
     stride: fc.integer({ min: 1, max: 5 }),
     remove: fc.boolean(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 12 }), (steps) => {
       const entries = new SortedKeyValueMap();
       const oracle = new Set<number>();

@@ -1,13 +1,13 @@
 import { crc32 } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { appendChecksum, appendChecksumYielding, verifyAndStripChecksum } from './value-checksums.ts';
 
 const key = fc.uint8Array({ maxLength: 60 });
 const value = fc.uint8Array({ maxLength: 600 });
 
-test('a checksum is the CRC-32 of key and value, for long values and short ones', () => {
-  fc.assert(
+test('a checksum is the CRC-32 of key and value, for long values and short ones', async () => {
+  await fc.assert(
     fc.property(key, value, (ofKey, ofValue) => {
       const stored = Buffer.from(appendChecksum(ofKey, ofValue));
       expect(stored.readUInt32LE(ofValue.length)).toBe(crc32(ofValue, crc32(ofKey)));
@@ -30,8 +30,8 @@ test('a long value gets the same checksum over several ticks, between which othe
   expect(ticks).toBeGreaterThanOrEqual(4);
 });
 
-test('no changed bit goes unseen, in the value, in its checksum or in its key', () => {
-  fc.assert(
+test('no changed bit goes unseen, in the value, in its checksum or in its key', async () => {
+  await fc.assert(
     fc.property(key, value, fc.nat(), (ofKey, ofValue, place) => {
       const stored = appendChecksum(ofKey, ofValue);
       const bit = place % (8 * (ofKey.length + stored.length));

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { buildTutorialSteps, type DevClusterGuide, formatDevClusterGuide, quoteShellArgument } from './guide.ts';
 
@@ -99,8 +99,8 @@ test('on Windows the guide prints no command that would fail there, and says whe
   expect(text).toMatch(/WSL.*Console:/s);
 });
 
-test('a word reaches the program as it was, whatever is in it', () => {
-  fc.assert(
+test('a word reaches the program as it was, whatever is in it', async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: 'grapheme' }), (word) => {
       fc.pre(!word.includes('\0'));
       const { stdout } = spawnSync('sh', ['-c', `printf %s ${quoteShellArgument(word)}`], { encoding: 'utf8' });

@@ -17,7 +17,7 @@ const levelDbBinding: Record<string, Call> = createRequire(import.meta.url)('cla
 
 export function orderedOutsideWork(time: HeldTime): Replacement[] {
   return [
-    // See mark-imports.mjs.
+    // See held-imports.ts.
     [globalThis, { importInTurn: time.beginInTurn }],
     ...orderedThreads(time),
     ...orderedFiles(time),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { graphOfAll, graphs, histories } from '../../../../test/arbitraries/revision-graphs.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
@@ -30,8 +30,8 @@ function decodeDamaged(bytes: Uint8Array): 'graph' | 'damaged' {
 }
 
 describe('a graph as bytes', () => {
-  it('comes back as it was', () => {
-    fc.assert(
+  it('comes back as it was', async () => {
+    await fc.assert(
       fc.property(graphs, fc.integer({ min: 1, max: 4 }), (graph, limit) => {
         expect(decodeRevisionGraph(encodeRevisionGraph(graph))).toEqual(graph);
         expect(decodeRevisionGraph(encodeRevisionGraph(stemRevisionGraph(graph, limit)))).toEqual(
@@ -41,13 +41,13 @@ describe('a graph as bytes', () => {
     );
   });
 
-  it('is the same when it is encoded from the bytes of any other part of its history', () => {
+  it('is the same when it is encoded from the bytes of any other part of its history', async () => {
     const twoParts = histories({ revisionsMax: 14, parentsMax: 2 }).chain((history) => {
       const nodes = [...graphOfAll(history).nodes];
       const part = fc.subarray(nodes, { minLength: Math.max(0, nodes.length - 3) }).map(buildRevisionGraph);
       return fc.tuple(part, part);
     });
-    fc.assert(
+    await fc.assert(
       fc.property(twoParts, ([graph, other]) => {
         const before = { graph: other, bytes: encodeRevisionGraph(other) };
         expect(encodeRevisionGraphIncrementally(graph, before)).toEqual(encodeRevisionGraph(graph));
@@ -79,8 +79,8 @@ describe('a graph as bytes', () => {
 });
 
 describe('damaged bytes', () => {
-  it('are refused wherever they end too early or go on too long', () => {
-    fc.assert(
+  it('are refused wherever they end too early or go on too long', async () => {
+    await fc.assert(
       fc.property(graphs, fc.nat(), (graph, place) => {
         const bytes = encodeRevisionGraph(graph);
         expect(decodeDamaged(bytes.subarray(0, place % bytes.length))).toBe('damaged');
@@ -89,8 +89,8 @@ describe('damaged bytes', () => {
     );
   });
 
-  it('never give another error than that of damage', () => {
-    fc.assert(
+  it('never give another error than that of damage', async () => {
+    await fc.assert(
       fc.property(graphs, fc.nat(), fc.integer({ min: 1, max: 255 }), (graph, place, bits) => {
         const bytes = encodeRevisionGraph(graph);
         bytes[place % bytes.length]! ^= bits;
@@ -98,7 +98,7 @@ describe('damaged bytes', () => {
       }),
       { numRuns: 500 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), (bytes) => {
         expect(['graph', 'damaged']).toContain(decodeDamaged(bytes));
         expect(['graph', 'damaged']).toContain(decodeDamaged(Uint8Array.of(1, ...bytes)));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { graphOfAll, graphs } from '../../../../test/arbitraries/revision-graphs.ts';
 import { flagRevisionBodiesCompacted, purgeLeafRevisions, stemRevisionGraph } from './graph-trimming.ts';
@@ -29,8 +29,8 @@ function near(graph: RevisionGraph, revision: RevisionId, steps: number): readon
 }
 
 describe('stemming', () => {
-  it('keeps all leaves and, of each, exactly the nearest ancestors', () => {
-    fc.assert(
+  it('keeps all leaves and, of each, exactly the nearest ancestors', async () => {
+    await fc.assert(
       fc.property(graphs, fc.integer({ min: 1, max: 5 }), (graph, limit) => {
         const stemmed = stemRevisionGraph(graph, limit);
         expect(stemmed.leaves).toEqual(graph.leaves);
@@ -70,8 +70,8 @@ describe('a purge', () => {
     expect(purgeLeafRevisions(fork, ['2-b', '1-a', '7-x'] as RevisionId[])).toBe(fork);
   });
 
-  it('leaves the other leaves and all their ancestors', () => {
-    fc.assert(
+  it('leaves the other leaves and all their ancestors', async () => {
+    await fc.assert(
       fc.property(graphs, fc.nat({ max: 5 }), (graph, count) => {
         const purged = graph.leaves.slice(0, count);
         const rest = purgeLeafRevisions(
@@ -87,8 +87,8 @@ describe('a purge', () => {
 });
 
 describe('compaction', () => {
-  it('forgets the bodies of ancestors that nobody keeps, never those of leaves', () => {
-    fc.assert(
+  it('forgets the bodies of ancestors that nobody keeps, never those of leaves', async () => {
+    await fc.assert(
       fc.property(graphs, (graph) => {
         const kept = graph.nodes[1]?.revision;
         const compacted = flagRevisionBodiesCompacted(graph, (each) => each.revision === kept);

@@ -3,7 +3,7 @@
  * disagree with the nodes.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   type Branch,
   collectConflicts,
@@ -70,8 +70,8 @@ function sortedRevisions(nodes: readonly RevisionGraphNode[]): string[] {
 }
 
 describe('after any arrivals PouchDB and Tercet agree about', () => {
-  it('the winner, the leaves and the conflicts', () => {
-    fc.assert(
+  it('the winner, the leaves and the conflicts', async () => {
+    await fc.assert(
       fc.property(arrivals, (all) => {
         const graph = all.reduce(inTercet, emptyRevisionGraph);
         const tree = all.reduce<Branch[]>((before, arrival) => inPouch(before, arrival), []);
@@ -87,8 +87,8 @@ describe('after any arrivals PouchDB and Tercet agree about', () => {
     );
   });
 
-  it('every revision that is known', () => {
-    fc.assert(
+  it('every revision that is known', async () => {
+    await fc.assert(
       fc.property(arrivals, (all) => {
         const graph = all.reduce(inTercet, emptyRevisionGraph);
         const tree = all.reduce<Branch[]>((before, arrival) => inPouch(before, arrival), []);
@@ -97,8 +97,8 @@ describe('after any arrivals PouchDB and Tercet agree about', () => {
     );
   });
 
-  it('what is left after stemming', () => {
-    fc.assert(
+  it('what is left after stemming', async () => {
+    await fc.assert(
       fc.property(arrivals, fc.integer({ min: 1, max: 6 }), (all, depth) => {
         const graph = stemRevisionGraph(all.reduce(inTercet, emptyRevisionGraph), depth);
         const whole = all.reduce<Branch[]>((before, arrival) => inPouch(before, arrival), []);

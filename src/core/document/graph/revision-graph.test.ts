@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { graphOfAll, graphs, histories, threeReplicas } from '../../../../test/arbitraries/revision-graphs.ts';
 import { conflictingLeavesOf } from '../../../../test/support/short-revisions.ts';
@@ -34,8 +34,8 @@ function checkInvariants(graph: RevisionGraph): void {
 }
 
 describe('what replicas know together', () => {
-  it('commutes', () => {
-    fc.assert(
+  it('commutes', async () => {
+    await fc.assert(
       fc.property(threeReplicas, ([a, b]) => {
         expect(unionRevisionGraphs(graphOfAll(a!), graphOfAll(b!))).toEqual(
           unionRevisionGraphs(graphOfAll(b!), graphOfAll(a!)),
@@ -44,8 +44,8 @@ describe('what replicas know together', () => {
     );
   });
 
-  it('associates', () => {
-    fc.assert(
+  it('associates', async () => {
+    await fc.assert(
       fc.property(threeReplicas, (replicas) => {
         const [a, b, c] = replicas.map(graphOfAll) as [RevisionGraph, RevisionGraph, RevisionGraph];
         expect(unionRevisionGraphs(unionRevisionGraphs(a, b), c)).toEqual(
@@ -55,8 +55,8 @@ describe('what replicas know together', () => {
     );
   });
 
-  it('is idempotent, and the same object where nothing is new', () => {
-    fc.assert(
+  it('is idempotent, and the same object where nothing is new', async () => {
+    await fc.assert(
       fc.property(threeReplicas, ([a, b]) => {
         const together = unionRevisionGraphs(graphOfAll(a!), graphOfAll(b!));
         expect(unionRevisionGraphs(together, graphOfAll(a!))).toBe(together);
@@ -65,8 +65,8 @@ describe('what replicas know together', () => {
     );
   });
 
-  it('loses no leaf: each is one still or became others', () => {
-    fc.assert(
+  it('loses no leaf: each is one still or became others', async () => {
+    await fc.assert(
       fc.property(threeReplicas, ([a, b]) => {
         const before = graphOfAll(a!);
         const together = unionRevisionGraphs(before, graphOfAll(b!));
@@ -75,8 +75,8 @@ describe('what replicas know together', () => {
     );
   });
 
-  it('keeps the invariants', () => {
-    fc.assert(
+  it('keeps the invariants', async () => {
+    await fc.assert(
       fc.property(threeReplicas, ([a, b]) => {
         checkInvariants(graphOfAll(a!));
         checkInvariants(unionRevisionGraphs(graphOfAll(a!), graphOfAll(b!)));
@@ -84,8 +84,8 @@ describe('what replicas know together', () => {
     );
   });
 
-  it('has the same winner whatever the order in which revisions arrive', () => {
-    fc.assert(
+  it('has the same winner whatever the order in which revisions arrive', async () => {
+    await fc.assert(
       fc.property(
         histories({ revisionsMax: 14, parentsMax: 3 }).chain((history) =>
           fc.tuple(fc.constant(history), fc.shuffledSubarray([...history], { minLength: history.length })),
@@ -97,8 +97,8 @@ describe('what replicas know together', () => {
     );
   });
 
-  it('is what adding the revisions one by one gives', () => {
-    fc.assert(
+  it('is what adding the revisions one by one gives', async () => {
+    await fc.assert(
       fc.property(threeReplicas, ([a, b]) => {
         expect(graphOfAll([...a!, ...b!])).toEqual(unionRevisionGraphs(graphOfAll(a!), graphOfAll(b!)));
       }),
@@ -186,8 +186,8 @@ describe('the leaves', () => {
     expect(graph.leaves.filter((leaf) => leaf.deleted).map((leaf) => leaf.revision)).toEqual(['10-a', '3-d']);
   });
 
-  it('are recognised, and nothing else is', () => {
-    fc.assert(
+  it('are recognised, and nothing else is', async () => {
+    await fc.assert(
       fc.property(graphs, (graph) => {
         const leaves = new Set(graph.leaves);
         for (const each of graph.nodes) expect(isLeafRevision(graph, each.revision)).toBe(leaves.has(each));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { graphOfAll, graphs, histories } from '../../../../test/arbitraries/revision-graphs.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
@@ -72,7 +72,7 @@ describe('a merge whose other parent is known by name alone', () => {
   });
 });
 
-it('joins a path as a union would, whichever part of its history a replica knows', () => {
+it('joins a path as a union would, whichever part of its history a replica knows', async () => {
   const cases = histories({ revisionsMax: 14, parentsMax: 3 }).chain((history) =>
     fc.tuple(
       fc.constant(history),
@@ -81,7 +81,7 @@ it('joins a path as a union would, whichever part of its history a replica knows
       fc.integer({ min: 1, max: 8 }),
     ),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(cases, ([history, known, { revision }, length]) => {
       const { ids, start } = revisionPathOf(graphOfAll(history), revision);
       const told = path(start, ...ids.slice(0, length));
@@ -150,13 +150,13 @@ describe('joining a path', () => {
     expect(revisionPathOf(graph, '4-d' as RevisionId)).toEqual(path(4, 'd', 'c', 'b'));
   });
 
-  it('is the union with the chain that the path is, in whatever state the graph is', () => {
+  it('is the union with the chain that the path is, in whatever state the graph is', async () => {
     const cases = fc.tuple(graphs, histories({ revisionsMax: 14, parentsMax: 1 })).chain(([graph, history]) => {
       const digests = [...graph.nodes, ...history].map((each) => revisionDigestOf(each.revision));
       const ids = fc.array(fc.constantFrom(...digests), { minLength: 1, maxLength: 6 });
       return fc.record({ graph: fc.constant(graph), ids, root: fc.integer({ min: 1, max: 4 }), deleted: fc.boolean() });
     });
-    fc.assert(
+    await fc.assert(
       fc.property(cases, ({ graph, ids, root, deleted }) => {
         const start = root + ids.length - 1;
         const chain = ids.map((digest, i) => ({
@@ -202,8 +202,8 @@ describe('what is missing', () => {
     expect(missingIn(emptyRevisionGraph, '1-x')).toEqual({ missing: ['1-x'], possibleAncestors: [] });
   });
 
-  it('is everything that a union adds, and nothing else', () => {
-    fc.assert(
+  it('is everything that a union adds, and nothing else', async () => {
+    await fc.assert(
       fc.property(graphs, graphs, (a, b) => {
         const all = b.nodes.map((each) => each.revision);
         const lacking = new Set(revisionsMissingFromGraph(a, all, sha256Digest128).missing);

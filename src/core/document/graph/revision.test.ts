@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import {
@@ -114,7 +114,7 @@ describe('deriving a revision', () => {
     expect(deriveRevisionId(long, sha256Digest128)).toBe(`1-${sha256Digest128(whole)}`);
   });
 
-  it('never writes two contents as the same bytes', () => {
+  it('never writes two contents as the same bytes', async () => {
     const text = fc.string({ unit: fc.constantFrom('\n', '"', ',', '[', ']', 'a', 'd', 'l', '1', '-'), maxLength: 4 });
     const contents = fc.record({
       parents: fc.subarray(revisions('1-a', '1-b', '2-a')),
@@ -138,7 +138,7 @@ describe('deriving a revision', () => {
       parents: [each.parents[0], ...each.parents.slice(1).sort()],
       attachmentDigests: each.attachmentDigests.map((pair) => JSON.stringify(pair)).sort(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(contents, contents, (a, b) => {
         expect(written(a) === written(b)).toBe(JSON.stringify(sorted(a)) === JSON.stringify(sorted(b)));
       }),

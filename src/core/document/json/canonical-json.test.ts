@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { canonicalJson, canonicalJsonChunks, canonicalJsonOfFields } from './canonical-json.ts';
 
@@ -33,17 +33,17 @@ function reversed(value: unknown): unknown {
 }
 
 describe('canonical JSON', () => {
-  it('does not depend on the order of fields', () => {
-    fc.assert(
+  it('does not depend on the order of fields', async () => {
+    await fc.assert(
       fc.property(values, (value) => {
         expect(canonicalJson(reversed(value), depthMax)).toBe(canonicalJson(value, depthMax));
       }),
     );
   });
 
-  it('of some fields is that of an object with these alone', () => {
+  it('of some fields is that of an object with these alone', async () => {
     const fields = fc.uniqueArray(fc.tuple(names, values), { maxLength: 6, selector: ([name]) => name });
-    fc.assert(
+    await fc.assert(
       fc.property(fields, fc.boolean(), fc.array(fc.boolean()), (all, isLast, choices) => {
         const isLeftOut = (place: number) => (isLast ? place < choices.length : choices[place] === true);
         const object = asJson(all) as Record<string, unknown>;
@@ -54,8 +54,8 @@ describe('canonical JSON', () => {
     );
   });
 
-  it('says the same as the value', () => {
-    fc.assert(
+  it('says the same as the value', async () => {
+    await fc.assert(
       fc.property(values, (value) => {
         const text = canonicalJson(value, depthMax);
         expect(canonicalJson(JSON.parse(text), depthMax)).toBe(text);
@@ -99,12 +99,12 @@ describe('canonical JSON', () => {
 describe('canonical JSON in parts', () => {
   const long = fc.constantFrom(['y'.repeat(300_000)], { b: 'é'.repeat(270_000), a: [1] }, 'z'.repeat(300_000));
 
-  it('is the same text', () => {
+  it('is the same text', async () => {
     const fields = fc.uniqueArray(fc.tuple(names, fc.oneof(values, long, fc.array(fc.oneof(values, long)))), {
       maxLength: 5,
       selector: ([name]: readonly [string, unknown]) => name,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fields, (all) => {
         const object = asJson(all) as Record<string, unknown>;
         const parts = [...canonicalJsonChunks(object, Object.keys(object), depthMax)];

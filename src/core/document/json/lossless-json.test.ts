@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { canonicalJson } from './canonical-json.ts';
 import { ExactNumber, exactNumbersToDoubles, fitsDoubleExactly } from './exact-number.ts';
@@ -45,8 +45,8 @@ describe('a number', () => {
     expect(rewritten(`[${number}]`)).toBe(`[${canonical}]`);
   });
 
-  it('that JavaScript printed is one that it holds', () => {
-    fc.assert(
+  it('that JavaScript printed is one that it holds', async () => {
+    await fc.assert(
       fc.property(fc.double({ noNaN: true, noDefaultInfinity: true }), (number) => {
         expect(fitsDoubleExactly(JSON.stringify(number))).toBe(true);
         expect(read(`[${JSON.stringify(number)}]`)).toEqual([number === 0 ? 0 : number]);
@@ -54,9 +54,9 @@ describe('a number', () => {
     );
   });
 
-  it('is held exactly when no digit of it is lost', () => {
+  it('is held exactly when no digit of it is lost', async () => {
     const digits = fc.stringMatching(/^[1-9][0-9]{10,24}$/);
-    fc.assert(
+    await fc.assert(
       fc.property(digits, (text) => {
         const printed = BigInt(JSON.stringify(Number(text)).replace(/^(\d)(?:\.(\d+))?e\+(\d+)$/, expanded));
         expect(fitsDoubleExactly(text)).toBe(printed === BigInt(text));
@@ -86,8 +86,8 @@ function expanded(_: string, first: string, rest: string | undefined, exponent: 
 }
 
 describe('a text', () => {
-  it('says the same to the quick reader, to the careful one and to JSON.parse', () => {
-    fc.assert(
+  it('says the same to the quick reader, to the careful one and to JSON.parse', async () => {
+    await fc.assert(
       fc.property(json, fc.boolean(), (value, isWide) => {
         const text = JSON.stringify(value, undefined, isWide ? 2 : 0);
         expect(read(text)).toEqual(JSON.parse(text));
@@ -96,14 +96,14 @@ describe('a text', () => {
     );
   });
 
-  it('is taken or refused by the careful reader as by JSON.parse', () => {
+  it('is taken or refused by the careful reader as by JSON.parse', async () => {
     const piece = fc.constantFrom(...'{}[]:,"\\ue1230-+.a \n', '"a"', '"a":', 'true', 'null', '1e5', '"\\u00e9"');
     const broken = fc.tuple(json, fc.nat(), fc.nat({ max: 2 }), piece).map(([value, at, cut, put]) => {
       const text = JSON.stringify(value);
       const place = at % (text.length + 1);
       return text.slice(0, place) + put + text.slice(place + cut);
     });
-    fc.assert(
+    await fc.assert(
       fc.property(broken, (text) => {
         const careful = outcome(() => exactNumbersToDoubles(new LosslessJsonParser(text).read()));
         if (careful !== 'limit') expect(careful).toEqual(outcome(() => JSON.parse(text)));
@@ -187,9 +187,9 @@ function outcome(action: () => unknown): unknown {
   }
 }
 
-it('finds the end of a string, however long it is and whatever is escaped in it', () => {
+it('finds the end of a string, however long it is and whatever is escaped in it', async () => {
   const pieces = fc.constantFrom('\\"', '\\\\', 'a', '\\n', 'é', 'x'.repeat(70), '\\\\\\"');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(pieces, { maxLength: 12 }), fc.boolean(), (inside, hasEnd) => {
       const bytes = Buffer.from(`"${inside.join('')}${hasEnd ? '","b"' : ''}`);
       const end = findJsonStringEnd(bytes, 1);

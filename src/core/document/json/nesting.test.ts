@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { exceedsJsonDepth } from './nesting.ts';
 
@@ -6,8 +6,8 @@ function depthOf(value: unknown): number {
   return typeof value === 'object' && value !== null ? 1 + Math.max(0, ...Object.values(value).map(depthOf)) : 0;
 }
 
-test('the nesting of a text is that of its value, whatever its strings contain', () => {
-  fc.assert(
+test('the nesting of a text is that of its value, whatever its strings contain', async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), (inner) => {
       const value = ['\\', '"[[{', inner];
       const json = Buffer.from(JSON.stringify(value));

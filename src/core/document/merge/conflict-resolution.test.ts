@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { conflictingLeavesOf } from '../../../../test/support/short-revisions.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
@@ -244,8 +244,8 @@ describe.each<ConflictResolverName>(['last-write-wins', 'merge'])('replicas that
     });
   }
 
-  it('end equal, whatever they heard of in which order and whenever they resolved', () => {
-    fc.assert(
+  it('end equal, whatever they heard of in which order and whenever they resolved', async () => {
+    await fc.assert(
       fc.property(edits, happenings, (list, events) => {
         const leaves = leavesOfEdits(list);
         const replicas = [0, 1, 2].map(() => new Replica(rule));

@@ -3,7 +3,7 @@
  * until a person replaces the side that shows it.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { sizeOfRun } from '../../../../test/runner/cases.ts';
 import { MergingTestReplica } from '../../../../test/support/merging-replicas.ts';
@@ -32,10 +32,10 @@ const steps = fc.record({
 it.for(moves)(
   'under %s, no old value hides one that its writer has not seen',
   { timeout: sizeOfRun(60_000, 1_200_000) },
-  ([rule, titled]) => {
+  async ([rule, titled]) => {
     const rules = { '*': 'conflict', [rule]: 'conflict' } as const;
     const firsts = fc.constantFrom<JsonObject>({ name: 'milk' }, titled('milk'));
-    fc.assert(
+    await fc.assert(
       fc.property(firsts, fc.array(steps, { minLength: 5, maxLength: 20, size: 'max' }), (first, story) => {
         const author = new MergingTestReplica({ rules });
         author.put(first);

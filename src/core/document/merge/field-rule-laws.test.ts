@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { sizeOfRun } from '../../../../test/runner/cases.ts';
 import { MergingTestReplica } from '../../../../test/support/merging-replicas.ts';
@@ -112,7 +112,7 @@ function stories(kinds: Record<string, number>) {
   return fc.tuple(fc.integer({ min: 2, max: 5 }), fc.array(fc.oneof(...steps), { maxLength: 60, size: 'max' }));
 }
 
-it('keeps the laws of counters, sets and latest values, however replicas copy, merge, compact and repeat requests', () => {
+it('keeps the laws of counters, sets and latest values, however replicas copy, merge, compact and repeat requests', async () => {
   const all = stories({ edit: 10, keyed: 4, repeated: 3, copy: 10, cross: 3, compact: 2, restart: 1, stem: 1 });
   const property = fc.property(all, ([count, steps]) => {
     const nodes = begin(count);
@@ -141,10 +141,10 @@ it('keeps the laws of counters, sets and latest values, however replicas copy, m
     }
     if (steps.every(({ kind }) => kind !== 'stem')) comeToRest(nodes);
   });
-  fc.assert(property, { numRuns: 2 * numRuns, endOnFailure: true });
+  await fc.assert(property, { numRuns: 2 * numRuns, endOnFailure: true });
 }, 600_000);
 
-it('gives the same document, with its items in the same order, whoever merges first', () => {
+it('gives the same document, with its items in the same order, whoever merges first', async () => {
   const edits = fc.array(fc.tuple(who, fc.constantFrom<Field>('votes', 'labels', 'labels', 'title'), fc.nat(5)));
   const orders = fc.array(fc.array(fc.tuple(who, who), { maxLength: 8 }), { minLength: 3, maxLength: 3 });
   const property = fc.property(edits, orders, (story, merges) => {
@@ -160,10 +160,10 @@ it('gives the same document, with its items in the same order, whoever merges fi
     });
     for (const result of results) expect(result).toEqual([results[0]![0]]);
   });
-  fc.assert(property, { numRuns, endOnFailure: true });
+  await fc.assert(property, { numRuns, endOnFailure: true });
 }, 600_000);
 
-it('shows the right value or a conflict where PouchDB writes and relays, and replicas learn the rules late', () => {
+it('shows the right value or a conflict where PouchDB writes and relays, and replicas learn the rules late', async () => {
   const all = stories({ edit: 6, copy: 8, pouch: 8, pouchPushes: 4, pouchPulls: 3, relay: 1, compact: 1 });
   let [judged, contested] = [0, 0];
   const property = fc.property(all, fc.nat(20), ([count, steps], ruledFrom) => {
@@ -195,7 +195,7 @@ it('shows the right value or a conflict where PouchDB writes and relays, and rep
     comeToRest(nodes, ruledFrom % 2 === 0);
     expectRightOrContested(nodes[0]!);
   });
-  fc.assert(property, { numRuns, endOnFailure: true });
+  await fc.assert(property, { numRuns, endOnFailure: true });
   // A rule that never merged would pass the property, too.
   expect(judged - contested).toBeGreaterThan(judged / 4);
 }, 600_000);
@@ -205,7 +205,7 @@ it.each([
   ['an edit after the last deletion, under `_deleted: latest`', { ...rules, _deleted: 'latest' } as const],
 ])(
   'keeps a document exactly if it has %s, and then with all its counts',
-  (_, rules: FieldRules) => {
+  async (_, rules: FieldRules) => {
     const all = stories({ edit: 8, remove: 3, copy: 10, unmerged: 3, cross: 3, compact: 1, restart: 1 });
     const property = fc.property(all, ([count, steps]) => {
       const nodes = begin(count, { rules });
@@ -243,7 +243,7 @@ it.each([
       comeToRest(nodes);
       expectLaw(nodes[0]!);
     });
-    fc.assert(property, { numRuns: 5 * numRuns, endOnFailure: true });
+    await fc.assert(property, { numRuns: 5 * numRuns, endOnFailure: true });
   },
   600_000,
 );

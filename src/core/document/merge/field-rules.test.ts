@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { sizeOfRun } from '../../../../test/runner/cases.ts';
 import { MergingTestReplica } from '../../../../test/support/merging-replicas.ts';
@@ -205,7 +205,7 @@ it.each([
   expect(node.change({ n: 10 }).pull(sender).resolveConflicts().sides).toEqual([{ n: 10 }]);
 });
 
-it('throws for no field versions that a device may send', () => {
+it('throws for no field versions that a device may send', async () => {
   const unprintable = { toString: 1, valueOf: 1 };
   const junk = [null, true, -1, 1e300, 0.5, '', '1e99', [], [[0]], [0, 0, unprintable], [1e15, 0], {}, unprintable];
   const names = ['base', 'start', 'folded', 'runs', 'items', 'tally', 'times', 'outline', 'dropped', 'isDeletion'];
@@ -237,5 +237,5 @@ it('throws for no field versions that a device may send', () => {
       }
     }),
   );
-  fc.assert(property, { numRuns: 5 * sizeOfRun(20, 1_000) });
+  await fc.assert(property, { numRuns: 5 * sizeOfRun(20, 1_000) });
 }, 600_000);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import type { JsonObject } from '../json/json-values.ts';
@@ -26,9 +26,9 @@ const textAt = (document: JsonObject, path: Path) => {
   return value === undefined ? undefined : canonicalStoredJson(value);
 };
 
-it('finds the same fields in stored JSON as in its parsed value', () => {
+it('finds the same fields in stored JSON as in its parsed value', async () => {
   const unordered = (fields: readonly { readonly path: Path }[]) => new Set(fields);
-  fc.assert(
+  await fc.assert(
     fc.property(documents, fc.array(patterns), (document, wanted) => {
       const json = canonicalStoredJson(document);
       const fieldsAt = (pattern: Path) =>
@@ -43,9 +43,9 @@ it('finds the same fields in stored JSON as in its parsed value', () => {
   );
 });
 
-it('finds a kept old field exactly if a field that it fills gets another value', () => {
+it('finds a kept old field exactly if a field that it fills gets another value', async () => {
   const rules = fc.array(fc.record({ from: patterns, to: patterns }), { maxLength: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(documents, documents, rules, (before, changes, moves) => {
       const after = { ...before, ...changes };
       const isKept = (path: Path) => textAt(before, path) === textAt(after, path);

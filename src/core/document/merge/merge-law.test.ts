@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { sizeOfRun } from '../../../../test/runner/cases.ts';
 import { MergingTestReplica } from '../../../../test/support/merging-replicas.ts';
@@ -189,26 +189,26 @@ function tell([count, steps]: Story, revisionsLimit = 1_000): void {
 }
 
 /** A story that reaches a limit of the manual is discarded, and another one is drawn. Many of these would leave the law untested. */
-function tellAll(all: fc.Arbitrary<Story>, count: number, revisionsLimit?: number): void {
+async function tellAll(all: fc.Arbitrary<Story>, count: number, revisionsLimit?: number): Promise<void> {
   let drawn = 0;
   const property = fc.property(all, (story) => {
     drawn += 1;
     tell(story, revisionsLimit);
   });
-  fc.assert(property, { numRuns: count, endOnFailure });
+  await fc.assert(property, { numRuns: count, endOnFailure });
   console.info(`${drawn - count} of ${drawn} stories were discarded at a limit of the manual`);
 }
 
-it('gives each field the values of the writes that no other write of it had seen, however replicas copy, merge and compact', () => {
-  tellAll(stories({}), numRuns);
+it('gives each field the values of the writes that no other write of it had seen, however replicas copy, merge and compact', async () => {
+  await tellAll(stories({}), numRuns);
 }, 600_000);
 
-it('does so with PouchDB among the writers, also after the revision that it edits was compacted', () => {
-  tellAll(stories({ pouch: 4, pouchPulls: 1, compact: 5 }), numRuns);
+it('does so with PouchDB among the writers, also after the revision that it edits was compacted', async () => {
+  await tellAll(stories({ pouch: 4, pouchPulls: 1, compact: 5 }), numRuns);
 }, 600_000);
 
-it('does so where people keep writing the same few values', () => {
-  tellAll(stories({ pouch: 4, pouchPulls: 1 }, changes(['a', 'c'], [0, 1, 2])), numRuns * 3);
+it('does so where people keep writing the same few values', async () => {
+  await tellAll(stories({ pouch: 4, pouchPulls: 1 }, changes(['a', 'c'], [0, 1, 2])), numRuns * 3);
 }, 600_000);
 
 it.each([
@@ -229,11 +229,11 @@ it.each([
   tell([3, steps]);
 });
 
-it('does so for replicas that were away for longer than the history is kept', () => {
-  tellAll(stories({ many: 1 }), Math.ceil(numRuns / 5), 10);
+it('does so for replicas that were away for longer than the history is kept', async () => {
+  await tellAll(stories({ many: 1 }), Math.ceil(numRuns / 5), 10);
 }, 600_000);
 
-it('comes to rest and loses no last write where field versions are dropped on the way, as between two clusters', () => {
+it('comes to rest and loses no last write where field versions are dropped on the way, as between two clusters', async () => {
   const steps = fc.array(fc.tuple(who, who, fc.constantFrom('a', 'b', 'c', 'copy', 'copy', 'copy', 'compact')), {
     maxLength: 50,
     size: 'max',
@@ -266,10 +266,10 @@ it('comes to rest and loses no last write where field versions are dropped on th
     const kept = at(0).sides.flatMap((side) => Object.values(side).flat());
     expect(items.filter((item) => !kept.includes(item))).toEqual([]);
   });
-  fc.assert(property, { numRuns, endOnFailure });
+  await fc.assert(property, { numRuns, endOnFailure });
 }, 600_000);
 
-it('keeps a document exactly if it has an edit that no deletion had seen, whoever deletes and whoever has merged', () => {
+it('keeps a document exactly if it has an edit that no deletion had seen, whoever deletes and whoever has merged', async () => {
   const phase = (...kinds: string[]) => fc.array(fc.tuple(fc.constantFrom(...kinds), who, who), { maxLength: 12 });
   // A deletion meets merges without further edits only if the edits have had time to spread.
   const [editing, copying] = [phase('edit', 'edit', 'copy'), phase('copy', 'unmerged', 'unmerged', 'tidy')];
@@ -318,5 +318,5 @@ it('keeps a document exactly if it has an edit that no deletion had seen, whoeve
       for (const node of nodes) resolve(node);
     }
   });
-  fc.assert(property, { numRuns: 5 * numRuns, endOnFailure });
+  await fc.assert(property, { numRuns: 5 * numRuns, endOnFailure });
 }, 600_000);

@@ -4,7 +4,7 @@
  * somebody replaces it who has received its write.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { sizeOfRun } from '../../../../test/runner/cases.ts';
 import { MergingTestReplica } from '../../../../test/support/merging-replicas.ts';
@@ -94,9 +94,9 @@ function tell(isShared: boolean, steps: readonly Step[]): void {
   for (const { replica } of people) expect(replica.live).toEqual(people[0]!.replica.live);
 }
 
-it('loses no value that nobody has replaced, wherever the field versions of the sides began', () => {
+it('loses no value that nobody has replaced, wherever the field versions of the sides began', async () => {
   const kinds = fc.constantFrom('pull', 'pull', 'pull', 'pull', 'edit', 'edit', 'edit', 'settle', 'delete');
   const step = fc.tuple(kinds, fc.nat(3), fc.nat(3), fc.constantFrom(...names), fc.nat(2));
   const property = fc.property(fc.boolean(), fc.array(step, { maxLength: 30, size: 'max' }), tell);
-  fc.assert(property, { numRuns: sizeOfRun(100, 1_500), endOnFailure: true });
+  await fc.assert(property, { numRuns: sizeOfRun(100, 1_500), endOnFailure: true });
 });

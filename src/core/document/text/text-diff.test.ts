@@ -1,8 +1,8 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { diffTextByWords } from './text-diff.ts';
 
-it('leads from any text to any other one, and splits no character', () => {
+it('leads from any text to any other one, and splits no character', async () => {
   const piece = fc.constantFrom('a', 'b', 'milk', ' ', '\n', '\n', '\r', '😀', '😁', '𐘀', '牛', '우');
   const text = fc.array(piece, { maxLength: 30, size: 'max' }).map((all) => all.join(''));
   const property = fc.property(text, text, (before, after) => {
@@ -13,5 +13,5 @@ it('leads from any text to any other one, and splits no character', () => {
     }
     expect(now).toBe(after);
   });
-  fc.assert(property, { numRuns: 3_000 });
+  await fc.assert(property, { numRuns: 3_000 });
 });

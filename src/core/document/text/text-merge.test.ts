@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { simpleDiffString } from 'lib0/diff';
 import { assert, describe, expect, it } from 'vitest';
 import { sha256Digest128 } from '../../runtime/digest.ts';
@@ -54,7 +54,7 @@ it('a line stays although a line of the other side begins with its words', () =>
   expect(String(text).split('\n').sort()).toEqual(['milk', 'milk chocolate', 'tea']);
 });
 
-it('merges of different revisions of a device come to its last text', () => {
+it('merges of different revisions of a device come to its last text', async () => {
   const change = fc.record({ at: fc.integer({ min: 1, max: 4 }), kind: fc.constantFrom('line', 'word', 'delete') });
   const story = fc.property(fc.tuple(change, change), fc.boolean(), (changes, hasState) => {
     let graph = emptyRevisionGraph;
@@ -87,7 +87,7 @@ it('merges of different revisions of a device come to its last text', () => {
     expect(ancestry.bodies).toHaveLength(2);
     expect(mergeTextFields(sides, ancestry, sha256Digest128)).toMatchObject({ text: `My ${lines.join('\n')}` });
   });
-  fc.assert(story, { seed: 1, numRuns: 150 });
+  await fc.assert(story, { seed: 1, numRuns: 150 });
 });
 
 it.each([
@@ -157,7 +157,7 @@ describe('whole texts that nodes have taken', () => {
     expect(merged(base, yjsDocToBodyFields(cut), other).text).toBe('buy toast now please');
   });
 
-  it('lose no word that a node of release 0.3.0 has made of the letters of a word that the other side replaces', () => {
+  it('lose no word that a node of release 0.3.0 has made of the letters of a word that the other side replaces', async () => {
     const word = fc.stringMatching(/^[act]{1,4}$/);
     const letterwise = (before: JsonObject, text: string) => {
       const doc = decodeStoredYjsState(before)!;
@@ -178,7 +178,7 @@ describe('whole texts that nodes have taken', () => {
       const merge = mergeTextFields(sides, from(base), sha256Digest128);
       if (merge !== 'conflict') expect([`buy ${last} dog now`, `buy dog ${last} now`]).toContain(merge.text);
     });
-    fc.assert(story, { numRuns: 300 });
+    await fc.assert(story, { numRuns: 300 });
   });
 
   it('keep a new word in its line, or stay in conflict without their ancestor', () => {

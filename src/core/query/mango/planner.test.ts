@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { loadCollationTable } from '../../../server/indexes/thread/collation.ts';
 import { canonicalJson } from '../../document/json/canonical-json.ts';
@@ -128,8 +128,8 @@ const indexesArbitrary = fc.subarray([
 ]);
 
 describe('a normal selector', () => {
-  it('matches what the selector matches', () => {
-    fc.assert(
+  it('matches what the selector matches', async () => {
+    await fc.assert(
       fc.property(selectors, documentsArbitrary, (selector, documents) => {
         const matching = (each: JsonObject) => documents.filter(compileSelector(each));
         expect(matching(normalizeSelector(selector))).toEqual(matching(selector));
@@ -154,8 +154,8 @@ describe('a normal selector', () => {
 });
 
 describe('a plan', () => {
-  it('finds every document that a look at all of them finds', () => {
-    fc.assert(
+  it('finds every document that a look at all of them finds', async () => {
+    await fc.assert(
       fc.property(selectors, documentsArbitrary, indexesArbitrary, (selector, documents, indexes) => {
         const found = candidates(wanted(selector), indexes, documents);
         const matching = documents.filter(compileSelector(selector)).map(({ _id }) => _id);

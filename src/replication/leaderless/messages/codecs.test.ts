@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { formatRevisionId, type RevisionId } from '../../../core/document/graph/revision.ts';
 import { buildRevisionGraph } from '../../../core/document/graph/revision-graph.ts';
@@ -65,8 +65,8 @@ const item = fc.record({
 });
 
 describe('frames between replicas', () => {
-  it('carry revisions as they are, long paths cut off unless they are to be sent in full', () => {
-    fc.assert(
+  it('carry revisions as they are, long paths cut off unless they are to be sent in full', async () => {
+    await fc.assert(
       fc.property(fc.array(item, { maxLength: 6 }), (items) => {
         const arrived = decodeReplicaInserts(encodeReplicaInserts(items));
         for (const [index, { identity, owner, hasFullPath, revision: sent }] of items.entries()) {
@@ -85,8 +85,8 @@ describe('frames between replicas', () => {
     );
   });
 
-  it('leave the field versions out for a peer of the oldest version', () => {
-    fc.assert(
+  it('leave the field versions out for a peer of the oldest version', async () => {
+    await fc.assert(
       fc.property(item, (sent) => {
         const bare = { ...sent, revision: { ...sent.revision, marks: undefined } };
         expect(encodeReplicaInserts([sent], true)).toEqual(encodeReplicaInserts([bare]));
@@ -94,11 +94,11 @@ describe('frames between replicas', () => {
     );
   });
 
-  it('carry whole documents', () => {
+  it('carry whole documents', async () => {
     const grave = fc.array(fc.constantFrom('4-a' as RevisionId, '5-b' as RevisionId), { maxLength: 2 });
     const held = fc.record({ revisions: fc.array(revision, { maxLength: 3 }), grave });
     const response = fc.oneof(held, fc.constantFrom('not_now' as const, 'no_database' as const));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(response, { maxLength: 4 }), (documents) => {
         expect(decodeReplicaDocumentResponses(encodeReplicaDocumentResponses(documents))).toEqual(documents);
       }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { AttachmentStub } from '../../../core/document/document.ts';
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
@@ -38,8 +38,8 @@ function plain(command: RaftCommand) {
   return { ...command, revisions };
 }
 
-it('writes read back as they were, in whichever format they go', () => {
-  fc.assert(
+it('writes read back as they were, in whichever format they go', async () => {
+  await fc.assert(
     fc.property(write, (command) => {
       expect(plain(decodeRaftCommand(encodeRaftCommand(command)))).toEqual(plain(command));
     }),

@@ -7,7 +7,7 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   collectChanges,
@@ -76,7 +76,7 @@ const anyCase = fc.record({
 
 test('a node that meets a switch late loses no write, and shows no replica that only seems complete', async () => {
   await fc.assert(
-    fc.asyncProperty(anyCase, async ({ from, part, region, switches, way }) => {
+    fc.property(anyCase, async ({ from, part, region, switches, way }) => {
       const [base, node] = [await openNode('n1'), await openNode('n2', region)];
       const entries: CommittedLogEntry[] = [];
       const applyAt = async ({ catalog }: ScriptedLogReplica) => {

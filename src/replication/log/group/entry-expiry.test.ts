@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
 import {
   closeRaftMembers,
@@ -34,7 +34,7 @@ test('an entry expires between ten and twelve hours after it was applied, whatev
     restarts: fc.boolean(),
   });
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 40 }), async (steps) => {
       const [clock, store] = [new TestClock(), createMemoryStore()];
       const appliedAt: number[] = [];
       const olderThan = (ageMs: number) => appliedAt.filter((atMs) => clock.now() - atMs >= ageMs).length;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../core/replication/replication-core.ts';
 import { concatMessageBuffers, MalformedMessageError } from '../../peers/peer-frames.ts';
@@ -74,8 +74,8 @@ function appends(): fc.Arbitrary<unknown> {
 const sent = (message: RaftMessage): Uint8Array => concatMessageBuffers(encodeRaftEnvelope({ from, to, message }));
 
 describe('the messages of a group', () => {
-  it('come out as they went in, whatever they say', () => {
-    fc.assert(
+  it('come out as they went in, whatever they say', async () => {
+    await fc.assert(
       fc.property(messages(), (message) => {
         expect(decodeRaftEnvelope(sent(message), names)).toEqual({ from, to, message });
       }),
@@ -96,8 +96,8 @@ describe('the messages of a group', () => {
     expect(found?.body.kind === 'data' && Buffer.compare(found.body.data, data)).toBe(0);
   });
 
-  it('are refused as garbage wherever they are cut off or go on', () => {
-    fc.assert(
+  it('are refused as garbage wherever they are cut off or go on', async () => {
+    await fc.assert(
       fc.property(messages(), fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }), (message, at) => {
         const bytes = sent(message);
         const cut = bytes.subarray(0, Math.floor(bytes.length * at));
@@ -108,9 +108,9 @@ describe('the messages of a group', () => {
     );
   });
 
-  it('are a message or garbage, never anything else, whatever bytes come', () => {
+  it('are a message or garbage, never anything else, whatever bytes come', async () => {
     const noise = fc.tuple(messages(), fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 }));
-    fc.assert(
+    await fc.assert(
       fc.property(noise, ([message, changes]) => {
         const bytes = Buffer.from(sent(message));
         for (const [at, value] of changes) bytes[at % bytes.length] = value;

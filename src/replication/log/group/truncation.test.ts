@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { asLogIndex, asRaftTerm, type RaftLogEntry } from './raft/log-entry.ts';
 import { type RaftState, raftDefaults } from './raft/state.ts';
@@ -66,8 +66,8 @@ describe('The log loses its beginning', () => {
     expect(findLogTruncationIndex(leader(1, 100, [0]), 20, limits, new RaftLogSizeMeter())).toBeUndefined();
   });
 
-  it('at the same place, however the log came to be as long as it is', () => {
-    fc.assert(
+  it('at the same place, however the log came to be as long as it is', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.record({ grows: fc.nat(40), cuts: fc.nat(30), leads: fc.boolean() }), { maxLength: 12 }),
         fc.nat(400),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import {
   anyRandomWrites,
@@ -65,7 +65,7 @@ describe('a copy of a replica that is being written', () => {
     const strategies = fc.constantFrom('leaderless', 'multi-leader');
     let wholeMeanwhile = 0;
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         strategies,
         sizes,
         anyRandomWrites(),

@@ -1,5 +1,5 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import {
   collectChanges,
@@ -164,7 +164,7 @@ describe('A replica that the log no longer reaches', () => {
     };
     const names = Object.keys(changes);
     await fc.assert(
-      fc.asyncProperty(fc.subarray(names), fc.boolean(), async (changed, isSourceOld) => {
+      fc.property(fc.subarray(names), fc.boolean(), async (changed, isSourceOld) => {
         const { log, leader } = await opened(...names, 'idle');
         for (const name of names) {
           await writeDocument(leader.databases.get(name), 'a', {});

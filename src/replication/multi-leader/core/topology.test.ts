@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { ReplicationTopology } from '../../../core/config/config.ts';
 import { type PeerRegionConnectivity, SourceRegionChooser } from './topology.ts';
@@ -55,10 +55,10 @@ function reached(from: string, sources: ReadonlyMap<string, readonly string[]>):
   return seen;
 }
 
-test('every change reaches all regions, whichever lines are cut and whatever they were told', () => {
+test('every change reaches all regions, whichever lines are cut and whatever they were told', async () => {
   const pairs = names.flatMap((one, at) => names.slice(at + 1).map((other) => `${one}${other}`));
   const anyTopologies = fc.array(fc.constantFrom(...topologies), { minLength: 4, maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.subarray(pairs), anyTopologies, (partitioned, configured) => {
       const hears = (one: string, other: string) => !partitioned.includes([one, other].toSorted().join(''));
       const othersOf = (self: string) => names.filter((name) => name !== self);

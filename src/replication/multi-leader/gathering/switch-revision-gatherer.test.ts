@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   anyRandomWrites,
@@ -70,7 +70,7 @@ describe('the base of a switch', () => {
   it('has everything through the ends, whatever was written meanwhile and whichever messages were lost', async () => {
     const strategies = fc.constantFrom('leaderless', 'multi-leader');
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         strategies,
         anyRandomWrites(['forget']),
         fc.nat(40),

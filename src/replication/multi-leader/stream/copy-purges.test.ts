@@ -8,7 +8,7 @@
  * 3. A write stays, unless it or a revision made from it was purged by a purge of which its node had not heard.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { documentEdit, openTestDatabases, writeDocument } from '../../../../test/support/memory-database.ts';
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
@@ -139,7 +139,7 @@ async function expectLawToHold(skewMs: number, steps: readonly Step[]): Promise<
 
 test('a purge reaches every leader, and takes no other write with it', async () => {
   const steps = fc.array(anyStep, { minLength: 10, maxLength: 40 });
-  await fc.assert(fc.asyncProperty(fc.constantFrom(0, 0, 5_000, -5_000), steps, expectLawToHold), { numRuns: 100 });
+  await fc.assert(fc.property(fc.constantFrom(0, 0, 5_000, -5_000), steps, expectLawToHold), { numRuns: 100 });
 });
 
 test('a purge takes the old copy that a replicator has pushed to a leader that had not heard of it', async () => {

@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { sha256Digest128 as nativeDigest } from '../../../core/runtime/digest.ts';
 import { portableDigest128 } from './sha256.ts';
 
-test('digests what the node digests to the same', () => {
-  fc.assert(
+test('digests what the node digests to the same', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
       expect(portableDigest128(bytes)).toBe(nativeDigest(bytes));
     }),

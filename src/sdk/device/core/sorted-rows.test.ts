@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { updateSortedRows } from './sorted-rows.ts';
 
-it('an update equals a new sort, changes no array, and compares few rows between two pauses', () => {
+it('an update equals a new sort, changes no array, and compares few rows between two pauses', async () => {
   const size = fc.constantFrom(0, 1, 5, 40, 700, 3_000);
-  fc.assert(
+  await fc.assert(
     fc.property(size, size, size, fc.integer({ min: 1, max: 10_006 }), (kept, gone, fresh, factor) => {
       // 10,007 is a prime, so the numbers differ.
       const rows = Array.from({ length: kept + gone + fresh }, (_, at) => (at * factor) % 10_007);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { listDeclaredMoves } from '../../../core/document/merge/field-rules.ts';
 import { compileDeviceSelector } from './compiled-query.ts';
@@ -31,7 +31,7 @@ const moves = [
   { from: ['old', '*'], to: ['c', '*'] },
 ];
 
-it('syncs each document that matches once it has got further fields or moved values, with a bounded number of further tests', () => {
+it('syncs each document that matches once it has got further fields or moved values, with a bounded number of further tests', async () => {
   const property = fc.property(selector, fc.array(fc.tuple(document, document), { minLength: 20 }), (given, pairs) => {
     const text = JSON.stringify(given);
     const widened = selectorTextWithMissingFields(text, moves);
@@ -44,7 +44,7 @@ it('syncs each document that matches once it has got further fields or moved val
       if (isShown(upgraded)) expect(isSynced(stored), JSON.stringify(stored)).toBe(true);
     }
   });
-  fc.assert(property, { numRuns: 300 });
+  await fc.assert(property, { numRuns: 300 });
 });
 
 it.each<[string, string, object, boolean]>([

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { UndoManager } from 'yjs';
 import {
@@ -114,7 +114,7 @@ it('ignores signatures that name no characters of the text', () => {
   expect(ann.changes({ since: 0, version: 1 })).toEqual([{ text: 'tea', change: 'added', by: 'Ann' }]);
 });
 
-it('has every letter of two people once, wherever they type and whenever they meet', () => {
+it('has every letter of two people once, wherever they type and whenever they meet', async () => {
   const step = fc.record({ person: fc.nat(1), place: fc.nat(), meets: fc.boolean() });
   const property = fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
     let before: TextMembers = { text: 'a b' };
@@ -130,7 +130,7 @@ it('has every letter of two people once, wherever they type and whenever they me
     for (const { shared } of people)
       expect([...shared.toString().replace(/\s/g, '')].sort()).toEqual(['a', 'b', ...letters]);
   });
-  fc.assert(property, { numRuns: 40 });
+  await fc.assert(property, { numRuns: 40 });
 });
 
 it.each([500, 5_000])('stores no copies of a paragraph of %i words in which two people type at once', (words) => {
@@ -216,7 +216,7 @@ it('puts a line break between two beginnings of a page', () => {
   expect(meet(undefined, ...people).text).toMatch(/^# Plan\n(Tea\.\n# Plan\nHam|Ham\n# Plan\nTea\.)$/);
 });
 
-it('has the words of people who begin at one place with the same key, whenever their letters are merged', () => {
+it('has the words of people who begin at one place with the same key, whenever their letters are merged', async () => {
   const words = ['apples', 'avocado', 'almond'];
   const counts = fc.tuple(...words.map(({ length }) => fc.integer({ min: 1, max: length })));
   const property = fc.property(fc.array(counts, { maxLength: 3 }), (mergePoints) => {
@@ -236,7 +236,7 @@ it('has the words of people who begin at one place with the same key, whenever t
     expect(text).toBe(merge(last)!.text);
     expect(text!.split('\n').sort()).toEqual(['buy', ...words].sort());
   });
-  fc.assert(property, { numRuns: 25 });
+  await fc.assert(property, { numRuns: 25 });
 });
 
 it.each([

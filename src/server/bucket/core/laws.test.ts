@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { chooseBucketLeaderStep, chooseBucketMemberCheck, chooseBucketMonitorPace } from './next-step.ts';
 import type { BucketObservation } from './observation.ts';
@@ -25,7 +25,7 @@ const observations: fc.Arbitrary<BucketObservation> = fc.record({
   writeFailure: mostly(undefined, 'The store is full.'),
   blocker: mostly(undefined, 'b does not answer.'),
 });
-const cases = fc.sample(observations, { seed: 1, numRuns: 10_000 });
+const cases = await fc.sample(observations, { seed: 1, numRuns: 10_000 });
 
 /** A law about no case would hold for any code. */
 function casesWhere(applies: (observed: BucketObservation) => boolean): BucketObservation[] {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { canonicalJson, canonicalJsonChunks } from '../../../core/document/json/canonical-json.ts';
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
@@ -60,7 +60,7 @@ it('reads in parts what it reads as a whole, wherever something is missing or to
   const places = [...text.matchAll(/[[\]{},:"]/g)].map(({ index }) => index);
   const change = fc.tuple(fc.constantFrom(...places), fc.constantFrom('', ',', '"', ']', '}', '[', '{', ' 1 '));
   await fc.assert(
-    fc.asyncProperty(change, async ([at, put]) => {
+    fc.property(change, async ([at, put]) => {
       const bytes = Buffer.from(text.slice(0, at) + put + text.slice(at + 1));
       const whole = await outcome(() => parseRequestJson(bytes, depthMax));
       const inParts = await outcome(() => parseLargeRequestJson(bytes, rules));
@@ -116,7 +116,7 @@ it('reads and writes any nesting of long and short values in parts as it does at
     ),
   }));
   await fc.assert(
-    fc.asyncProperty(value, async (sent) => {
+    fc.property(value, async (sent) => {
       const bytes = Buffer.from(JSON.stringify({ sent }));
       const read = (await parseLargeRequestJson(bytes, rules)) as JsonObject;
       expect(JSON.stringify(read) === JSON.stringify(parseRequestJson(bytes, depthMax))).toBe(true);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { parseMultipartBoundary, readMultipart } from './multipart-reader.ts';
 
@@ -64,7 +64,7 @@ test('a part that is not read is skipped', async () => {
 test('any bytes in any chunks come back as they were sent', async () => {
   const contents = fc.array(fc.uint8Array({ maxLength: 60 }), { minLength: 1, maxLength: 4 });
   await fc.assert(
-    fc.asyncProperty(contents, fc.integer({ min: 1, max: 40 }), async (parts, size) => {
+    fc.property(contents, fc.integer({ min: 1, max: 40 }), async (parts, size) => {
       const text = parts.map((part) => `--frontier\r\nA: b\r\n\r\n${Buffer.from(part).toString('latin1')}\r\n`);
       const body = Buffer.from(`${text.join('')}--frontier--\r\n`, 'latin1');
       const found = await read(body, size, 'frontier');

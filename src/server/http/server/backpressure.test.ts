@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
 import { createAuthority } from '../../../../test/network/certificates.ts';
 import { systemClock } from '../../../core/runtime/system-clock.ts';
@@ -127,7 +127,7 @@ describe.each(['HTTP', 'HTTPS', 'HTTP beside HTTPS'])('over %s', (protocol) => {
       /** Counted from the end of the head, and from the end of the request. */
       cuts: fc.tuple(fc.integer({ min: -5, max: 2 }), fc.integer({ min: -5, max: 0 })),
     });
-    const property = fc.asyncProperty(fc.array(anyRequest, { maxLength: 8 }), async (requests) => {
+    const property = fc.property(fc.array(anyRequest, { maxLength: 8 }), async (requests) => {
       bodies.length = 0;
       let rest = '';
       for (const { after, cuts, header, isChunked, parts } of requests) {

@@ -2,7 +2,7 @@ import { rmSync } from 'node:fs';
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, expect, it, vi } from 'vitest';
 import type { ReduceInputRow, ViewReducer } from '../../../core/query/built-in-reduces.ts';
 import { SortKeyEncoder } from '../../../core/query/sort-key.ts';
@@ -89,7 +89,7 @@ it('says what all rows together say, after any history', async () => {
   const level = await openLevel();
   let number = 0;
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 5 }), async (steps) => {
+    fc.property(fc.array(step, { minLength: 1, maxLength: 5 }), async (steps) => {
       number += 1;
       let index = await IndexRowStore.open<number>(level, number, sortKeys);
       const model = new Model();
@@ -161,9 +161,9 @@ it('gives the same short pages and counts through its cache, also after changes 
     limit: fc.nat(150),
   });
   const steps = fc.array(fc.tuple(change, fc.array(query)), { minLength: 2, maxLength: 8 });
-  const property = fc.asyncProperty(steps, fc.constantFrom(10_000, 40_000, 1e6), async (history, bytesMax) => {
+  const property = fc.property(steps, fc.constantFrom(10_000, 40_000, 1e6), async (history, bytesMax) => {
     const index = await IndexRowStore.open<number>(level, ++number, sortKeys, new IndexRowCache(bytesMax));
-    await index.apply(fc.sample(fc.record({ id, rows }), { numRuns: 300, seed: number }), 0);
+    await index.apply(await fc.sample(fc.record({ id, rows }), { numRuns: 300, seed: number }), 0);
     for (const [changed, queries] of history) {
       await index.apply(changed, 0);
       for (const asked of queries) {

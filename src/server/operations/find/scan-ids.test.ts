@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type IdScan, type StoredIdRange, scanIdsByCodeUnits } from './scan-ids.ts';
 
@@ -37,7 +37,7 @@ it('gives the ids between the ends by code units, wherever the chunks of the sto
     descending: fc.boolean(),
   });
   const ids = fc.uniqueArray(id, { maxLength: 60, size: 'max' });
-  const property = fc.asyncProperty(ids, fc.integer({ min: 1, max: 5 }), wanted, async (ids, chunkRows, wanted) => {
+  const property = fc.property(ids, fc.integer({ min: 1, max: 5 }), wanted, async (ids, chunkRows, wanted) => {
     const { descending, high, low } = wanted;
     const expected = ids.filter((each) => each >= low && (high === undefined || each <= high)).sort();
     expect((await scan(ids, chunkRows, wanted)).found).toEqual(descending ? expected.reverse() : expected);

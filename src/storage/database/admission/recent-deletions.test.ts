@@ -1,6 +1,6 @@
 /** The laws of deleted documents under a quota, in every strategy and under every rule, with documents of random shapes. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   collectBatches,
@@ -105,7 +105,7 @@ const step = fc.oneof(
 
 describe.each(kinds)('a $strategy database with the rule $rule', (kind) => {
   test('counts a deleted document less than before, for 30 days, and alike on each replica and after a restart', async () => {
-    const law = fc.asyncProperty(fc.array(step, { minLength: 15, maxLength: 25 }), async (steps) => {
+    const law = fc.property(fc.array(step, { minLength: 15, maxLength: 25 }), async (steps) => {
       const first = await openReplica(kind, 100_000);
       const replicas = [first, await openReplica(kind, 100_000, first.time)] as const;
       const live = new Map<string, { readonly value: object; readonly revision: RevisionId }>();

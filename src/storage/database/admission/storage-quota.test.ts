@@ -1,7 +1,7 @@
 /** The law of a database's size, tried with random writes against a model that knows only what the user has. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import {
   collectBatches,
@@ -66,7 +66,7 @@ function boundsOf({ files, idLength, nameLength, text }: Upload) {
 
 test('what a user stores is counted before it is stored, and what is refused or deleted gives its space back', async () => {
   const seen = { taken: 0, refused: 0, owed: 0 };
-  const law = fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 30 }), async (steps) => {
+  const law = fc.property(fc.array(step, { minLength: 10, maxLength: 30 }), async (steps) => {
     const { database, storedBytes, time } = await openSized();
     const live: { id: string; revision: string; sent: Upload; contents: Map<string, Buffer> }[] = [];
     let [count, tombstoneBytes, removedLately] = [0, 0, 0];

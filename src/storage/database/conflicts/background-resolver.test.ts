@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { sizeOfRun } from '../../../../test/runner/cases.ts';
 import {
@@ -102,7 +102,7 @@ describe.each(['last-write-wins', 'merge', 'text'] as const)(
     it('come to the same document, and to rest, whatever they hear in whichever order', async () => {
       const story = fc.array(fc.oneof(change, fc.array(link, { maxLength: 3 })), { maxLength: 12 });
       await fc.assert(
-        fc.asyncProperty(story, async (steps) => {
+        fc.property(story, async (steps) => {
           const nodes = await Promise.all(names.map((name) => openNode(name, resolver)));
           for (const node of nodes) await node.insert([root]);
           for (const step of steps) {
@@ -243,7 +243,7 @@ describe('nodes that resolve texts', () => {
     // Merges that take no time need no rest.
     vi.spyOn(performance, 'now').mockReturnValue(0);
     await fc.assert(
-      fc.asyncProperty(story, async (steps) => {
+      fc.property(story, async (steps) => {
         const nodes = await Promise.all(names.map((name) => openNode(name, 'text')));
         for (const node of nodes) await node.insert([replicatedRevision('plan', 1, origin.ids, { text: 'begun' })]);
         for (const node of nodes) await node.edit([documentEdit('plan', { text: 'begun alike' }, root.revision)]);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   collectChanges,
@@ -95,7 +95,7 @@ describe('last-write-wins', () => {
     const stamps = fc.array(fc.nat(3), { minLength: 2, maxLength: 4 });
     const meetings = fc.array(fc.tuple(fc.nat(2), fc.nat(2)), { maxLength: 6 });
     await fc.assert(
-      fc.asyncProperty(stamps, meetings, async (times, meet) => {
+      fc.property(stamps, meetings, async (times, meet) => {
         const opened = [0, 1, 2].map(() => openLeaderlessDatabase({ resolver: 'last-write-wins' }));
         const replicas = await Promise.all(opened);
         for (const [index, ms] of times.entries()) {

@@ -1,6 +1,6 @@
 /** The law of `last-write-wins` on real databases, against a model that knows only the edits: when each was made, and from which. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { knownDefect } from '../../../../test/support/known-defect.ts';
 import {
@@ -315,7 +315,7 @@ describe.each(['multi-leader', 'leaderless'])('the replicas of a %s database', (
     ['keep every edit of PouchDB beside it', [0, 1, 3, 4]],
   ])('%s', async (_, clients) => {
     await fc.assert(
-      fc.asyncProperty(fc.integer({ min: 2, max: 6 }), steps(clients), async (count, story) => {
+      fc.property(fc.integer({ min: 2, max: 6 }), steps(clients), async (count, story) => {
         const { replicas, sides } = await afterStory(count, story);
         const { must, oneOf } = lawfulSides(replicas.edits);
         const spare = sides.find((number) => oneOf.includes(number));
@@ -327,7 +327,7 @@ describe.each(['multi-leader', 'leaderless'])('the replicas of a %s database', (
 
   it('show the latest edit after any retries that tell their age', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.integer({ min: 3, max: 6 }), stepsWithDatedRetries, async (count, story) => {
+      fc.property(fc.integer({ min: 3, max: 6 }), stepsWithDatedRetries, async (count, story) => {
         const { replicas, sides } = await afterStory(count, story);
         const { deleted, number } = replicas.edits.at(-1)!;
         expect(sides).toEqual(deleted ? [] : [number]);
@@ -338,7 +338,7 @@ describe.each(['multi-leader', 'leaderless'])('the replicas of a %s database', (
 
   it('let no retry without an age replace the edits that were made from it', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.integer({ min: 3, max: 6 }), stepsWithRetries, async (count, story) => {
+      fc.property(fc.integer({ min: 3, max: 6 }), stepsWithRetries, async (count, story) => {
         const { replicas, sides } = await afterStory(count, story);
         const winners = lawfulWinners(replicas.edits, replicas.retries);
         expect(winners.map(({ deleted, number }) => (deleted ? [] : [number]))).toContainEqual(sides);
@@ -350,7 +350,7 @@ describe.each(['multi-leader', 'leaderless'])('the replicas of a %s database', (
 
 it('clusters that replicate with each other come to an end, and keep the latest edit', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.integer({ min: 2, max: 3 }), steps([0, 1, 3]), async (count, story) => {
+    fc.property(fc.integer({ min: 2, max: 3 }), steps([0, 1, 3]), async (count, story) => {
       const replicas = new Replicas();
       await replicas.open(count, false);
       await play(replicas, story, false);

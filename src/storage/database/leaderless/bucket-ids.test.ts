@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { openLeaderlessDatabase, replicatedRevision, writeDocument } from '../../../../test/support/memory-database.ts';
 import { hashDocumentId, merkleBucketOf } from '../../../core/leaderless/merkle-buckets.ts';
@@ -40,12 +40,12 @@ async function openedLarge(): Promise<{ readonly store: MemoryStore; readonly da
 }
 
 describe('the ids of a bucket', () => {
-  it('are read as they were written', () => {
+  it('are read as they were written', async () => {
     const placed = fc.record({
       bucket: fc.nat(65_535),
       id: fc.oneof(fc.string({ minLength: 1 }), fc.string({ minLength: 100, maxLength: 20_000 })),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(placed, { maxLength: 5 }), fc.nat(9), (ids, headerBytes) => {
         const told = ids.filter(({ id }) => id.isWellFormed());
         const bytes = encodeMerkleBucketDocIds(told, headerBytes);

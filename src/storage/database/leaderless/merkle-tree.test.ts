@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   documentEdit,
@@ -132,7 +132,7 @@ class History {
 describe('the Merkle tree of a leaderless database', () => {
   it('is that of its documents after any history, and after a crash', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 25 }), fc.boolean(), async (steps, isWatched) => {
+      fc.property(fc.array(step, { maxLength: 25 }), fc.boolean(), async (steps, isWatched) => {
         const history = new History();
         await history.open();
         for (const one of steps) {
@@ -150,20 +150,24 @@ describe('the Merkle tree of a leaderless database', () => {
   it('is equal for equal contents, in whatever order they came', async () => {
     const revision = fc.record({ id, path: fc.array(fc.nat(3), { minLength: 1, maxLength: 3 }) });
     await fc.assert(
-      fc.asyncProperty(fc.array(revision, { maxLength: 10 }), fc.infiniteStream(fc.nat()), async (all, order) => {
-        const arrivals = all.map((one) => {
-          const path = pathOf(one.path);
-          return replicatedRevision(one.id, path.length, path);
-        });
-        const shuffled = arrivals
-          .map((value) => ({ value, place: order.next().value as number }))
-          .sort((a, b) => a.place - b.place);
-        const [left, right] = [await openLeaderlessDatabase(), await openLeaderlessDatabase()];
-        await left.insert(arrivals);
-        for (const { value } of shuffled) await right.insert([value]);
-        expect(await rootOf(right)).toBe(await rootOf(left));
-        expect(await entriesOf(right, ids)).toEqual(await entriesOf(left, ids));
-      }),
+      fc.property(
+        fc.array(revision, { maxLength: 10 }),
+        fc.iterator(fc.nat(), { minLength: Infinity }),
+        async (all, order) => {
+          const arrivals = all.map((one) => {
+            const path = pathOf(one.path);
+            return replicatedRevision(one.id, path.length, path);
+          });
+          const shuffled = arrivals
+            .map((value) => ({ value, place: order.next().value as number }))
+            .sort((a, b) => a.place - b.place);
+          const [left, right] = [await openLeaderlessDatabase(), await openLeaderlessDatabase()];
+          await left.insert(arrivals);
+          for (const { value } of shuffled) await right.insert([value]);
+          expect(await rootOf(right)).toBe(await rootOf(left));
+          expect(await entriesOf(right, ids)).toEqual(await entriesOf(left, ids));
+        },
+      ),
       { numRuns: 25 },
     );
   });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { anyRandomWrites, applyRandomWrite, openReplicaStreamNode } from '../../../../test/support/live-copy-nodes.ts';
 import {
@@ -59,24 +59,20 @@ describe('a database that becomes leaderless', () => {
   it('gets the Merkle tree of its documents and graves while it is written, however often it has switched', async () => {
     const strategies = fc.constantFrom('leaderless', 'multi-leader');
     await fc.assert(
-      fc.asyncProperty(
-        strategies,
-        fc.array(anyRandomWrites(), { minLength: 2, maxLength: 4 }),
-        async (first, times) => {
-          const { databases } = await openReplicaStreamNode(first);
-          for (const writes of times) {
-            const database = databases.get('notes');
-            for (const each of writes) await applyRandomWrite(database, each);
-            if (database.leaderless !== undefined) {
-              await database.repairer.countMissing();
-              expect(database.leaderless.isTreeStale).toBe(false);
-              await expectTrueTree(database);
-            }
-            await switchTo(databases, database.leaderless === undefined ? leaderlessTestConfig() : multiLeader);
+      fc.property(strategies, fc.array(anyRandomWrites(), { minLength: 2, maxLength: 4 }), async (first, times) => {
+        const { databases } = await openReplicaStreamNode(first);
+        for (const writes of times) {
+          const database = databases.get('notes');
+          for (const each of writes) await applyRandomWrite(database, each);
+          if (database.leaderless !== undefined) {
+            await database.repairer.countMissing();
+            expect(database.leaderless.isTreeStale).toBe(false);
+            await expectTrueTree(database);
           }
-          await databases.close();
-        },
-      ),
+          await switchTo(databases, database.leaderless === undefined ? leaderlessTestConfig() : multiLeader);
+        }
+        await databases.close();
+      }),
       { numRuns: 20 },
     );
   });

@@ -1,6 +1,6 @@
 /** A node gives space back without a request: old bodies above its budget, and contents within two hours. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   collectBatches,
@@ -125,7 +125,7 @@ describe('the content of an attachment', () => {
   );
 
   it('stays while a leaf names it, and is gone two hours after that, whatever restarts come between', async () => {
-    const law = fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 30 }), async (steps) => {
+    const law = fc.property(fc.array(step, { minLength: 10, maxLength: 30 }), async (steps) => {
       const node = await Node.start();
       await node.databases.create('photos');
       const neededAtMs = new Map<string, number>();

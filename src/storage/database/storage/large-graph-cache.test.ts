@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { openTestDatabase, writeDocument } from '../../../../test/support/memory-database.ts';
 import { encodeRevisionGraph } from '../../../core/document/graph/graph-codec.ts';
@@ -39,14 +39,14 @@ const changes = {
   compact: (graph, n) => flagRevisionBodiesCompacted(graph, ({ revision }) => generationOf(revision) > n),
 } satisfies Record<string, (graph: RevisionGraph, n: number) => RevisionGraph>;
 
-it('gives the results of the codec, whatever two replicas do to a document', () => {
+it('gives the results of the codec, whatever two replicas do to a document', async () => {
   const step = fc.record({
     replica: fc.nat(1),
     change: fc.constantFrom(...Object.values(changes)),
     n: fc.nat(50),
     isStored: fc.boolean(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 30 }), (steps) => {
       const cache = new LargeRevisionGraphCache();
       const replicas = [chain(0), chain(0)];

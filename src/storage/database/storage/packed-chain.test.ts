@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { openTestDatabase, writeDocument } from '../../../../test/support/memory-database.ts';
 import { decodeRevisionGraph, encodeRevisionGraph } from '../../../core/document/graph/graph-codec.ts';
@@ -82,11 +82,11 @@ function observe(graph: RevisionGraph, { back, flag, size, variant }: Choice) {
   };
 }
 
-it('behaves as the decoded graph does, whatever happens to it', () => {
+it('behaves as the decoded graph does, whatever happens to it', async () => {
   const change = fc.constantFrom('edit', 'edit', 'edit', 'stem', 'join', 'merge', 'compact');
   const step = fc.tuple(change, choices, choices, fc.constantFrom('kept', 'cached', 'read'));
   let [steps, packedSteps] = [0, 0];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(4, 9, 127, 5_000, 2 ** 40), fc.array(step), (start, story) => {
       let model = plainChain(start, 10);
       let graph: RevisionGraph = PackedRevisionChain.read(encode(model))!;

@@ -1,6 +1,6 @@
 /** The law: replicas with a short history end with the live leaves that they would have with a whole one. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import {
   collectBatches,
@@ -83,22 +83,18 @@ const step = fc.oneof(
 
 it('replicas end with exactly the revisions on which nobody has written', () =>
   fc.assert(
-    fc.asyncProperty(
-      fc.constantFrom(2, 4, 35),
-      fc.array(step, { maxLength: 25, size: 'max' }),
-      async (limit, steps) => {
-        const { compact, edit, replicas, unreplaced } = await openReplicas(limit);
-        for (const each of steps) {
-          const replica = replicas[each.at]!;
-          if (each.kind === 'edit') await edit(replica, each.times, each.deletes);
-          else if (each.kind === 'copy') await copy(replica, replicas[each.to]!);
-          else await compact(replica);
-        }
-        for (let round = 0; round < 3; round++)
-          for (const from of replicas) for (const to of replicas) await copy(from, to);
-        for (const replica of replicas) expect(new Set(liveLeavesOf(replica))).toEqual(unreplaced);
-      },
-    ),
+    fc.property(fc.constantFrom(2, 4, 35), fc.array(step, { maxLength: 25, size: 'max' }), async (limit, steps) => {
+      const { compact, edit, replicas, unreplaced } = await openReplicas(limit);
+      for (const each of steps) {
+        const replica = replicas[each.at]!;
+        if (each.kind === 'edit') await edit(replica, each.times, each.deletes);
+        else if (each.kind === 'copy') await copy(replica, replicas[each.to]!);
+        else await compact(replica);
+      }
+      for (let round = 0; round < 3; round++)
+        for (const from of replicas) for (const to of replicas) await copy(from, to);
+      for (const replica of replicas) expect(new Set(liveLeavesOf(replica))).toEqual(unreplaced);
+    }),
     { numRuns: 100, seed: 1 },
   ));
 
@@ -143,7 +139,7 @@ it('a record has each revision once, although a sender with a longer history bri
 
 it('a revision that is written anew after a purge stays, in any order of copies', () =>
   fc.assert(
-    fc.asyncProperty(fc.array(fc.tuple(at, at), { maxLength: 8 }), async (copies) => {
+    fc.property(fc.array(fc.tuple(at, at), { maxLength: 8 }), async (copies) => {
       const { edit, replicas } = await openReplicas(4);
       const [writer, near, away] = replicas;
       const first = await writeDocument(writer, 'a', {});

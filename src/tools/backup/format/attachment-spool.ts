@@ -35,14 +35,14 @@ function hasEnded(pid: number): boolean {
 
 export class RestoreAttachmentSpool {
   length = 0;
-  #held: Buffer[] = [];
+  #held: Buffer<ArrayBuffer>[] = [];
   #heldBytes = 0;
   #directory: string | undefined;
 
   /** @throws OptionsError */
   async add(bytes: Buffer): Promise<void> {
     this.length += bytes.length;
-    this.#held.push(bytes);
+    this.#held.push(bytes as Buffer<ArrayBuffer>);
     this.#heldBytes += bytes.length;
     if (this.#heldBytes <= heldBytesMax) return;
     try {

@@ -192,7 +192,7 @@ function asJson(text: string): Blob {
 }
 
 function contentsOf({ attachments, contents }: RestorePayloadDocument): readonly (readonly [string, Blob])[] {
-  const all = new Blob([contents]);
+  const all = new Blob([contents as Blob | Buffer<ArrayBuffer>]);
   let end = 0;
   return attachments.filter(hasData).map(({ length, name }) => {
     end += length;

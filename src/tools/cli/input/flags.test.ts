@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { OptionsError } from '../../../core/config/config.ts';
 import { findMostSimilarName } from '../../../core/errors/nearest-name.ts';
@@ -59,9 +59,9 @@ test('operands stand anywhere, and there are as many as the command names', () =
   expect(parseCommandLine(table, ['-h'], ['NODE'])).toEqual({ kind: 'help' });
 });
 
-test('any argument list is either read or refused as an operator mistake', () => {
+test('any argument list is either read or refused as an operator mistake', async () => {
   const argument = fc.oneof(fc.constantFrom('--port', '--name', '--fresh', '--', '='), fc.string());
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(argument), (argv) => {
       try {
         parseCommandLine(table, argv);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { parseRestoreTime } from './restore-time.ts';
 
@@ -50,8 +50,8 @@ test.each([
   expect(() => parse(text)).toThrow(cause);
 });
 
-test('the time of any point, as it is listed, means that very millisecond', () => {
-  fc.assert(
+test('the time of any point, as it is listed, means that very millisecond', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: nowMs }), (atMs) => parse(new Date(atMs).toISOString()).atMs === atMs),
   );
 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { nodeId } from '../../../../../test/support/raft-cores.ts';
 import type { AckPolicy, LogDurabilityState, MemberDurableIndex } from './ack-policy.ts';
@@ -60,9 +60,9 @@ describe('ack policies', () => {
     expect(highestAcknowledgeableIndex(semiSync(5), five)).toBe(0);
   });
 
-  it('a stronger policy never allows more than a weaker one', () => {
+  it('a stronger policy never allows more than a weaker one', async () => {
     const index = fc.nat(20);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(index, { minLength: 1, maxLength: 7 }), index, (durable, commit) => {
         const durableIndexes = durable.map((through, at) => member(`n${at + 1}`, through));
         const durability = { commit: asLogIndex(commit), durableIndexes };
