@@ -2,7 +2,7 @@ import type { RefObject } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 
 /** The inner size of an element, for drawings whose letters must not grow and shrink with them. */
-export function useSize(element: RefObject<HTMLElement>): {
+export function useSize(element: RefObject<HTMLElement | null>): {
   readonly width: number;
   readonly height: number;
 } {

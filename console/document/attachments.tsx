@@ -25,9 +25,9 @@ async function detach(stored: Stored, name: string): Promise<void> {
   await request(attachmentPath(stored, name), { method: 'DELETE', query: { rev: stored.rev } });
 }
 
-function linkOf(stored: Stored, name: string): string | undefined {
+function linkOf(stored: Stored, name: string): { readonly href: string } | undefined {
   if (!isAddressable(name)) return undefined;
-  return askedNode.value + attachmentPath(stored, name) + queryText({ rev: stored.rev });
+  return { href: askedNode.value + attachmentPath(stored, name) + queryText({ rev: stored.rev }) };
 }
 
 export function Attachments({ open }: { readonly open: OpenDocument }) {
@@ -50,7 +50,7 @@ export function Attachments({ open }: { readonly open: OpenDocument }) {
       <Problem of={action} />
       {Object.entries(open.stored.value.attachments).map(([name, { length }]) => (
         <div key={name} class="heading">
-          <a href={linkOf(open.stored.value, name)} target="_blank" rel="noreferrer">
+          <a {...linkOf(open.stored.value, name)} target="_blank" rel="noreferrer">
             {name}
           </a>
           <small>{shownBytes(length)}</small>

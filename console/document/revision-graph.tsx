@@ -62,7 +62,7 @@ function Row({ revision, winner }: { readonly revision: ListedRevision; readonly
   const status = revisionStatusOf(revision, winner);
   return (
     <li>
-      <a href={available ? linkWith({ rev, with: undefined }) : undefined} aria-current={rev === place.value.query.rev}>
+      <a {...(available && { href: linkWith({ rev, with: undefined }) })} aria-current={rev === place.value.query.rev}>
         <span>
           <RevisionName rev={rev} />{' '}
           {status !== 'earlier' && <span class={`badge ${tones[status]}`}>{words()[status]}</span>}{' '}

@@ -24,7 +24,7 @@ async function latestChanges(db: string, signal: AbortSignal): Promise<Rows<Chan
 export function ChangesPage({ db }: { readonly db: string }) {
   const answer = useAnswer((signal) => latestChanges(db, signal), [db], 1_000);
   const [held, hold] = useState<typeof answer | undefined>(undefined);
-  const atFirst = useRef<readonly string[]>();
+  const atFirst = useRef<readonly string[]>(undefined);
   atFirst.current ??= answer.value?.rows.map(({ seq }) => seq);
   return (
     <>

@@ -1,17 +1,18 @@
 import type { ComponentProps } from 'preact';
 import { useId, useLayoutEffect, useState } from 'preact/hooks';
 
-type FieldProps = ComponentProps<'input'> & {
+type FieldProps = Omit<ComponentProps<'input'>, 'type' | 'role'> & {
   readonly label: string;
   readonly suggestions?: readonly string[];
-};
+} & ({ readonly type?: 'text'; readonly list?: string } | { readonly type: 'number' } | { readonly type: 'password' });
 
 export function Field({ label, suggestions, ...input }: FieldProps) {
   const id = useId();
+  const attributes = { list: suggestions && id, ...input };
   return (
     <label>
       {label}
-      <input autocomplete="off" autocapitalize="none" spellcheck={false} list={suggestions && id} {...input} />
+      <input autocomplete="off" autocapitalize="none" spellcheck={false} {...attributes} />
       {suggestions && (
         <datalist id={id}>
           {suggestions.map((value) => (

@@ -103,6 +103,7 @@ function Pager({ parameter, next }: { readonly parameter: string; readonly next:
   const isFirst = place.value.query[parameter] === undefined;
   if (isFirst && next === undefined) return null;
   const [here, onward] = [linkWith({}), linkWith({ [parameter]: next })];
+  const previous = pageBefore.get(here);
   const goOn = () => {
     if (onward !== here) pageBefore.set(onward, here);
     document.querySelector('main')?.scrollTo(0, 0);
@@ -110,7 +111,7 @@ function Pager({ parameter, next }: { readonly parameter: string; readonly next:
   return (
     <p class="pager">
       {!isFirst && <a href={linkWith({ [parameter]: undefined })}>{words().first}</a>}
-      {pageBefore.has(here) && <a href={pageBefore.get(here)}>{words().previous}</a>}
+      {previous !== undefined && <a href={previous}>{words().previous}</a>}
       {next !== undefined && (
         <a href={onward} onClick={goOn}>
           {words().next}

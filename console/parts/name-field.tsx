@@ -17,7 +17,7 @@ export const suggestionsMax = 100;
 /** Gives the first {@link suggestionsMax} names that begin with `prefix`, in order. */
 export type NameList = (prefix: string, signal: AbortSignal) => Promise<readonly string[]>;
 
-interface NameFieldProps extends Omit<ComponentProps<typeof Field>, 'value' | 'defaultValue' | 'onInput'> {
+interface NameFieldProps extends Omit<ComponentProps<typeof Field>, 'type' | 'value' | 'defaultValue' | 'onInput'> {
   /** Undefined: the person may not list the names. */
   readonly names: NameList | undefined;
   /** Another value loads the names anew. */

@@ -4,8 +4,10 @@ interface FieldProps {
   readonly onChange: (value: string) => void;
 }
 
+type InputType =
+  { readonly type?: 'text' } | { readonly type: 'number' } | { readonly type: 'date' | 'datetime-local' };
+
 interface InputProps extends FieldProps {
-  readonly type?: 'date' | 'datetime-local' | 'number';
   readonly required?: boolean;
   readonly readOnly?: boolean;
   readonly placeholder?: string;
@@ -13,7 +15,7 @@ interface InputProps extends FieldProps {
   readonly max?: string;
 }
 
-export function Input({ label, value = '', onChange, ...others }: InputProps) {
+export function Input({ label, value = '', onChange, ...others }: InputProps & InputType) {
   return (
     <label>
       {label}

@@ -19,7 +19,7 @@ interface EditorProps {
   readonly takesFocus: boolean;
   readonly extension: Extension;
   /** Gets the editor, for the buttons of the app. */
-  readonly view: RefObject<EditorView>;
+  readonly view: RefObject<EditorView | null>;
 }
 
 export function Editor({ shared, awareness, label, hint, isReadOnly, takesFocus, extension, view }: EditorProps) {
