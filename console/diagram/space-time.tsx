@@ -95,7 +95,10 @@ function Drawing(props: SpaceTimeProps & { readonly width: number }) {
           </text>
         ))}
       </svg>
-      <div class="st-track" style={{ left: track.x, top: track.y, width: track.width, height: track.height }}>
+      <div
+        class="st-track"
+        style={{ left: `${track.x}px`, top: `${track.y}px`, width: `${track.width}px`, height: `${track.height}px` }}
+      >
         {props.children}
       </div>
     </div>

@@ -45,13 +45,17 @@ export function Stage({ player, places, figure, faults = { cuts: [], slowMs: {},
   const routes = useMemo(() => routesOf(boxes, width), [boxes, width]);
   const isMeasured = height > 0 && zoom > 0;
   return (
-    <div class="lab-stage" ref={frame} style={{ height: isStacked.value ? Math.round(height * zoom) : undefined }}>
+    <div
+      class="lab-stage"
+      ref={frame}
+      style={{ height: isStacked.value ? `${Math.round(height * zoom)}px` : undefined }}
+    >
       <div
         class="lab-floor"
         ref={floor}
         data-narrow={isNarrow}
         data-regions={facingRegions(places).length}
-        style={{ width, minHeight: Math.max(minHeight, tallest.height), scale: String(zoom) }}
+        style={{ width: `${width}px`, minHeight: `${Math.max(minHeight, tallest.height)}px`, scale: String(zoom) }}
       >
         {isMeasured && <Wires places={places} wires={wires} routes={routes} faults={faults} />}
         {seatsOf(places, isNarrow).map(({ place, row, x, width }) => (
