@@ -34,7 +34,8 @@ export function handsOn(page: Page, by: 'mouse' | 'keyboard'): Hands {
     async choose(label, value) {
       const list = page.getByLabel(label).and(page.getByRole('combobox'));
       if (by === 'mouse') return void (await list.selectOption(value));
-      await list.locator(`[value="${value}"]`).waitFor({ state: 'attached' });
+      // An option without the attribute has its text as its value.
+      await list.locator(`[value="${value}"], option:not([value]):text-is("${value}")`).waitFor({ state: 'attached' });
       await tabTo(list);
       await page.keyboard.press('Home');
       for (let left = await list.locator('option').count(); left > 0; left -= 1) {
