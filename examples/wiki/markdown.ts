@@ -1,16 +1,18 @@
 /** Turns the text of a page into HTML. `[[Page]]` and `[[Page|words]]` are links to other pages. */
 
-import MarkdownIt from 'markdown-it';
+import MarkdownIt, { type Env } from 'markdown-it';
 import { linkTo } from '../shared/address.ts';
 import { inNewTab } from '../shared/web-links.ts';
 
-interface Sources {
+interface Sources extends Env {
   readonly exists: (page: string) => boolean;
   /** The address from which the browser can load an image. */
   readonly imageUrl: (source: string) => string;
 }
 
 const markdown = new MarkdownIt({ linkify: true, breaks: true });
+// People write `example.com` without `https://`. An address with a user name must not end at the name.
+markdown.linkify.set({ fuzzyLink: true, urlAuth: true });
 const link = /\[\[([^\][|\n]+)(?:\|([^\][\n]+))?\]\]/y;
 /** Brackets in code are no link. */
 const codeOrLink = new RegExp(`\`\`\`[^]*?\`\`\`|\`[^\`\\n]+\`|${link.source}`, 'g');
@@ -33,8 +35,8 @@ markdown.inline.ruler.before('link', 'page link', (state, isSilent) => {
 
 markdown.core.ruler.push('addresses', ({ tokens, env }) => {
   for (const token of tokens.flatMap(({ children }) => children ?? [])) {
-    if (token.type === 'image') token.attrSet('src', (env as Sources).imageUrl(token.attrGet('src')!));
-    const href = token.attrGet('href') ?? '#';
+    if (token.type === 'image') token.attrSet('src', (env as Sources).imageUrl(String(token.attrGet('src'))));
+    const href = String(token.attrGet('href') ?? '#');
     if (/^([a-z][\w+.-]*:|\/)/i.test(href)) token.attrs!.push(...Object.entries(inNewTab));
     // `[words](Name)` means a page, too.
     else if (!href.startsWith('#')) token.attrSet('href', `#${href}`);

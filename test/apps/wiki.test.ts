@@ -59,11 +59,19 @@ test('links follow a renamed page, and so do the words and the image that anothe
 
 test('the words of a page stay words, and only links to the web leave the app', async () => {
   const words = '<img src=x onerror=alert(1)> [a](javascript:alert(1))';
-  await store({ Odd: `${words} [[a"b|quote]] [plan](Meeting) https://example.com` });
+  await store({
+    Odd: `${words} [[a"b|quote]] [plan](Meeting) https://example.com example.org https://anna@example.net/a`,
+  });
   const page = await stage.visit('wiki', { at: 'Odd' });
   await page.getByRole('article').getByText(words).waitFor();
   const links = "[...document.querySelectorAll('.text p *')].map((each) => each.getAttribute('href') + each.target)";
-  expect(await page.evaluate(links)).toEqual(['#a%22b', '#Meeting', 'https://example.com_blank']);
+  expect(await page.evaluate(links)).toEqual([
+    '#a%22b',
+    '#Meeting',
+    'https://example.com_blank',
+    'http://example.org_blank',
+    'https://anna@example.net/a_blank',
+  ]);
 });
 
 test('two people type into a page while a node stops, and the history says who deleted and who restored', async () => {
