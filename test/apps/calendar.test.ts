@@ -94,6 +94,7 @@ test('a series made on a phone in Seoul is changed there and in New York, offlin
   await press(anna, 'Undo');
   await expect.poll(() => listed(mina, 'Choir')).toHaveLength(3);
   await press(mina, '주');
+  await mina.getByRole('columnheader').getByText('월 18', { exact: true }).waitFor();
   expect(await inspect(mina, 'calendar/week')).toEqual([]);
 }, 120_000);
 
@@ -123,7 +124,7 @@ test('an imported event comes once, reminds, can be dragged, and goes out again'
   expect(await notifications()).toEqual(['<b>Dentist']);
   await press(page, 'OK');
   await page
-    .locator('.fc-event', { hasText: 'Dentist' })
+    .locator('.grid-event', { hasText: 'Dentist' })
     .dragTo(page.locator('[data-date="2027-01-14"]'), { steps: 4 });
   await expect.poll(() => stage.everythingIn('calendar')).toContain('2027-01-14T10:00/2027-01-14T11:00');
   await press(page, 'Settings');
@@ -132,3 +133,22 @@ test('an imported event comes once, reminds, can be dragged, and goes out again'
   await page.getByRole('navigation', { name: 'Other apps' }).getByRole('link', { name: 'Memo' }).click();
   await page.getByRole('heading', { name: 'Memo', exact: true }).waitFor();
 }, 60_000);
+
+test('east of Greenwich the keyboard opens a full day of the month, and reaches the hours of each week', async () => {
+  await calendar().bulk(['A', 'B', 'C', 'D'].map((name) => eventOf(`Fair ${name}`, '2027-03-17/2027-03-17')));
+  const page = await stage.visit('calendar', { timezoneId: 'Asia/Seoul', time: '2027-03-01T00:00:00Z' });
+  await page.getByRole('button', { name: 'More…' }).press('Enter');
+  await expect.poll(() => listed(page, 'Fair')).toHaveLength(4);
+  await press(page, 'Week');
+  await page.locator('[data-date="2027-03-14"][tabindex="0"]').waitFor();
+  await press(page, 'Next');
+  await page.locator('[data-date="2027-03-21"][tabindex="0"]').waitFor();
+});
+
+test('days that the mouse sweeps over begin a new event', async () => {
+  const page = await stage.visit('calendar', { ...inNewYork, time: '2027-02-01T15:00:00Z' });
+  const dayAt = (day: string) => page.locator(`[data-date="${day}"]`);
+  await dayAt('2027-02-11').dragTo(dayAt('2027-02-13'), { steps: 4 });
+  await finish(page, 'Save', { Title: 'Hike' });
+  await expect.poll(() => listed(page, 'Hike')).toEqual([expect.stringMatching(/11.*13/)]);
+});

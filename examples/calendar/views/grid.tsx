@@ -1,11 +1,14 @@
 /** A month or a week, drawn by FullCalendar. People drag events in it. */
 
+import 'fullcalendar/skeleton.css';
+import 'fullcalendar/themes/classic/theme.css';
 import './grid.css';
-import { Calendar, type EventChangeArg, type EventInput } from '@fullcalendar/core';
-import ko from '@fullcalendar/core/locales/ko';
-import dayGridPlugin from '@fullcalendar/daygrid';
-import interactionPlugin from '@fullcalendar/interaction';
-import timeGridPlugin from '@fullcalendar/timegrid';
+import { Calendar, type CalendarOptions, type EventChangeInfo, type EventInput } from 'fullcalendar';
+import dayGridPlugin from 'fullcalendar/daygrid';
+import interactionPlugin from 'fullcalendar/interaction';
+import ko from 'fullcalendar/locales/ko';
+import classicTheme from 'fullcalendar/themes/classic';
+import timeGridPlugin from 'fullcalendar/timegrid';
 import { useEffect, useRef } from 'preact/hooks';
 import { mayWriteIn } from '../../shared/collection.ts';
 import { language } from '../../shared/language.ts';
@@ -20,6 +23,25 @@ import { words } from '../words.ts';
 /** A day of the month has no room for more. The list of the day has all. */
 const rowsMax = 3;
 
+/** FullCalendar's own class names change with its releases, so the style sheet uses these. */
+const classes: CalendarOptions = {
+  scopeClass: 'grid-theme',
+  viewClass: 'grid-view',
+  dayHeaderInnerClass: ({ inPopover }) => !inPopover && 'grid-weekday',
+  dayCellTopInnerClass: ({ isToday }) => isToday && 'grid-today',
+  allDayHeaderInnerClass: 'grid-hour',
+  slotHeaderInnerClass: 'grid-hour',
+  eventClass: 'grid-event',
+  blockEventClass: 'grid-block',
+  rowEventClass: ({ isStart }) => !isStart && 'grid-continued',
+  eventInnerClass: 'grid-text',
+  eventTimeClass: 'grid-time',
+  rowEventTitleClass: 'grid-title',
+  listItemEventTitleClass: 'grid-title',
+  columnEventTitleClass: ({ isShort }) => !isShort && 'grid-lines',
+  moreLinkClass: 'grid-more',
+};
+
 interface GridProps {
   readonly view: 'month' | 'week';
   readonly day: string;
@@ -31,13 +53,8 @@ export function Grid({ view, day, items }: GridProps) {
   const calendar = useRef<Calendar>(null);
   useEffect(() => {
     const made = makeCalendar(place.current!, view);
-    const observer = new ResizeObserver(() => made.updateSize());
-    observer.observe(place.current!);
     calendar.current = made;
-    return () => {
-      observer.disconnect();
-      made.destroy();
-    };
+    return () => made.destroy();
   }, [view, language.value]);
   useEffect(() => {
     const startOf = (index: number) => dayOf(items[index]?.local ?? '');
@@ -64,7 +81,8 @@ function makeCalendar(place: HTMLElement, view: GridProps['view']): Calendar {
   // FullCalendar gives the time on the clock as if it were UTC.
   const timeOf = (marker: Date) => marker.toISOString().slice(0, 16);
   return new Calendar(place, {
-    plugins: [dayGridPlugin, timeGridPlugin, interactionPlugin],
+    ...classes,
+    plugins: [dayGridPlugin, timeGridPlugin, interactionPlugin, classicTheme],
     initialView: view === 'month' ? 'dayGridMonth' : 'timeGridWeek',
     locales: [ko],
     locale: language.value,
@@ -79,28 +97,34 @@ function makeCalendar(place: HTMLElement, view: GridProps['view']): Calendar {
     longPressDelay: 400,
     scrollTime: '07:45',
     scrollTimeReset: false,
+    slotMinHeight: 19,
+    eventColor: 'var(--tone)',
     allDayText: words().allDay,
+    timedText: words().timed,
+    closeHint: words().close,
     eventTimeFormat: ({ date }) => format(timeOf(date.marker), date.minute ? clock : { hour: 'numeric' }),
-    slotLabelFormat: ({ date }) => format(timeOf(date.marker), { hour: 'numeric' }),
+    slotHeaderFormat: ({ date }) => format(timeOf(date.marker), { hour: 'numeric' }),
     views: {
       week: {
-        dayHeaderFormat: ({ date }) => `${format(timeOf(date.marker), { weekday: 'short' })} ${date.day}`,
+        // A mere format would not do: FullCalendar drops the date from a narrow column.
+        dayHeaderContent: ({ date, inPopover, text }) =>
+          inPopover ? text : `${format(localTime(date), { weekday: 'short' })} ${date.getDate()}`,
       },
       month: {
         moreLinkContent: words().more,
         moreLinkHint: words().more,
         moreLinkClick: ({ date }) => {
-          chooseDay(dayOf(timeOf(date)));
+          chooseDay(dayOf(localTime(date)));
           return 'dayGridMonth';
         },
+        // The link chooses the day, and opens no window.
+        moreLinkDidMount: ({ el }) => el.removeAttribute('aria-haspopup'),
       },
     },
-    // Screen readers read what is in the day, not only its date.
-    dayCellDidMount: ({ el }) => el.removeAttribute('aria-labelledby'),
-    moreLinkDidMount: ({ el }) => el.setAttribute('role', 'button'),
     // A keyboard scrolls the hours of a week when something among them has the focus.
-    datesSet: () => place.querySelector('.fc-timegrid-col[role=gridcell]')?.setAttribute('tabindex', '0'),
-    select: (range) => openNew(whenOf(range)),
+    dayLaneDidMount: ({ el, dow }) => dow === 0 && el.setAttribute('tabindex', '0'),
+    // The click that ends the choice is still to come. It would count as a click beside the form, and close it.
+    select: (range) => setTimeout(openNew, 0, whenOf(range)),
     eventClick: ({ event }) => {
       const item: Item = event.extendedProps.item;
       if (isStored(item.event)) open(item);
@@ -120,12 +144,12 @@ function inputOf(item: Item): EventInput {
     // FullCalendar names the first day after the event.
     end: allDay ? addDays(end, 1) : end,
     allDay,
-    classNames: toneOf(item),
+    className: toneOf(item),
     editable: isStored(item.event) && mayWriteIn(calendarOf(item.event)),
   };
 }
 
-async function move({ event: dragged, revert }: EventChangeArg): Promise<void> {
+async function move({ event: dragged, revert }: EventChangeInfo): Promise<void> {
   const { event, day, zone }: Item = dragged.extendedProps.item;
   const when = convert(whenOf(dragged), { from: deviceZone, to: zone });
   try {
