@@ -244,6 +244,7 @@ it.each<[string, string | Uint8Array, ImportFileOptions, readonly object[], ...R
   ['an unknown column', 'a\n1', { id: 'b' }, [], /^fault: No column .*"a"\. \[id/],
   ['Western letters', latin('name\nÄrger\nSão João €'), {}, [], /^fault: Line 2 is not in UTF-8.*\[encoding/],
   ['named Western letters', latin('name\nÄ €'), { encoding: 'latin1' }, [{ name: 'Ä €' }]],
+  ['UTF-8 that is named Western', 'name\n“Ä”', { encoding: 'cp1252' }, [], /^fault: Line 2 is not in WINDOWS-1252/],
   ['Japanese letters', iconv.encode('名前\n東京都です', 'shift_jis'), {}, [], /^fault: Line 1 .*\[encoding/],
   ['U+FEFF as its first letter beyond ASCII', '{"a":"\ufeff"}', {}, [{ a: '\ufeff' }]],
   ['UTF-16 without a mark', Buffer.from('a\n김', 'utf16le'), {}, [{ a: '김' }], unsure],

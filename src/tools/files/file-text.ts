@@ -22,7 +22,9 @@ export type StreamingTextDecoder = (bytes?: Uint8Array) => string;
 export type TextDecoderFactory = (encoding: string) => StreamingTextDecoder;
 
 const sampleBytes = 65_536;
-const replacement = '\ufffd';
+const replacement = /\ufffd/;
+/** The Encoding Standard reads a byte that a code page of Windows leaves free as a control character, which no text has. */
+const replacementOrFreeByte = /[\ufffd\x80-\x9f]/;
 const signatureBytes = 16;
 
 /** By their first bytes, in hexadecimal. */
@@ -138,11 +140,12 @@ async function* decodeAs(
   const decode = isUnicode ? standardDecoder(encoding) : decoders(encoding);
   // Unicode can hold U+FFFD itself, so there only a strict decoder tells whether it stands for a fault.
   const strict = isUnicode ? standardDecoder(encoding, true) : undefined;
+  const fault = encoding.startsWith('windows-') ? replacementOrFreeByte : replacement;
   function* step(bytes?: Uint8Array): Generator<Decoded> {
     const text = decode(bytes);
-    const isValid = strict === undefined ? !text.includes(replacement) : accepts(strict, bytes);
+    const isValid = strict === undefined ? !fault.test(text) : accepts(strict, bytes);
     if (isValid) return yield text;
-    yield text.slice(0, text.indexOf(replacement));
+    yield text.slice(0, text.search(fault));
     yield { notIn: encoding === 'euc-kr' ? 'CP949' : encoding.toUpperCase() };
   }
   for await (const chunk of source) yield* step(chunk);
