@@ -88,7 +88,8 @@ export class S3Client {
 
   async #send(request: S3Request, { keyId, secret, sessionToken }: S3Credentials): Promise<S3ExchangeOutcome> {
     const { address, clock, silenceMs, tlsOptions } = this.#options;
-    const { action, body = new Uint8Array(), signal } = request;
+    const { action, signal } = request;
+    const body = (request.body ?? new Uint8Array()) as Uint8Array<ArrayBuffer>;
     const url = s3RequestUrl(address, request.name, request.query);
     const method = methods[action];
     const { headers } = await new AwsV4Signer({
@@ -96,9 +97,7 @@ export class S3Client {
       url: url.href,
       headers: {
         ...request.headers,
-        'x-amz-content-sha256': Buffer.from(await subtle.digest('SHA-256', body as Uint8Array<ArrayBuffer>)).toString(
-          'hex',
-        ),
+        'x-amz-content-sha256': Buffer.from(await subtle.digest('SHA-256', body)).toString('hex'),
         // Some stores do not compare the SHA-256 with the body, but all compare the MD5.
         ...(action === 'create' && {
           'content-md5': createHash('md5').update(body).digest('base64'),
