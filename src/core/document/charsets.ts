@@ -69,7 +69,10 @@ export function* decodeCharsetInChunks(encoding: string, bytes: Uint8Array, part
       const part = bytes.subarray(at, at + partBytes);
       const stream = at + partBytes < bytes.length;
       // By Latin-1, browsers and most other programs mean Windows-1252.
-      yield decoder.encoding === 'windows-1252' ? fromWindows(part) : decoder.decode(part, { stream });
+      const text = decoder.encoding === 'windows-1252' ? fromWindows(part) : decoder.decode(part, { stream });
+      // Node reads the first byte of a syllable that CP949 adds to EUC-KR as a control character, and the second as a letter.
+      if (decoder.encoding === 'euc-kr' && /[\x80-\x9f]/.test(text)) throw new TypeError('a syllable of CP949');
+      yield text;
     }
   } catch (cause) {
     // RangeError: no decoder has this name. TypeError: the bytes are not in this encoding.

@@ -169,6 +169,12 @@ describe('a text', () => {
     expect(() => read(text)).toThrow(message);
   });
 
+  it('in EUC-KR is read, and refused with a syllable that only CP949 has', () => {
+    const korean = (hex: string) => read(Buffer.from(`22${hex}22`, 'hex'), { charset: 'EUC-KR' });
+    expect(korean('b0a1')).toBe('가');
+    for (const hex of ['8c63', 'c141']) expect(() => korean(hex)).toThrow('"EUC-KR" is not what the text is in');
+  });
+
   it('in an unknown encoding is refused with the byte', () => {
     const latin1 = Buffer.from('{"a":"\ufffd",\n"b":"é"}'.replace('\ufffd', 'x'), 'latin1');
     expect(() => read(latin1)).toThrow('line 2, column 6: the byte 0xE9 is not UTF-8 (in Windows-1252 it is "é")');
