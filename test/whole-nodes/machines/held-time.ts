@@ -13,7 +13,7 @@ const { setImmediate: realImmediate, setTimeout: realTimeout } = globalThis;
 const startedAt = Date.UTC(2030, 0, 1);
 /** A loop that waits for the clock without a timer would otherwise never end. */
 const ticksMax = 10_000;
-/** What `process.getActiveResourcesInfo` calls the loading of a module, and requests to the file system. */
+/** What `process.getActiveResourcesInfo` calls the port of a thread, and requests to the file system. */
 const awaited = /^(MessagePort|FSReq|CloseReq)/;
 
 export class HeldTime implements Clock {

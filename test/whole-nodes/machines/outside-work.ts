@@ -18,7 +18,7 @@ const levelDbBinding: Record<string, Call> = createRequire(import.meta.url)('cla
 export function orderedOutsideWork(time: HeldTime): Replacement[] {
   return [
     // See held-imports.ts.
-    [globalThis, { importInTurn: time.beginInTurn }],
+    [globalThis, { importInTurn: (load: () => Promise<unknown>) => time.beginInTurn(() => awaitedBy(time, load())) }],
     ...orderedThreads(time),
     ...orderedFiles(time),
     orderedZlib(time, zlib.Gzip.prototype),
@@ -31,13 +31,19 @@ export function orderedOutsideWork(time: HeldTime): Replacement[] {
 function wrapped<Owner extends object>(
   owner: Owner,
   names: readonly (keyof Owner)[],
-  around: (call: () => unknown) => unknown,
+  around: (call: () => unknown, given: readonly unknown[]) => unknown,
 ): Replacement {
   const wrap = (real: Call): Call =>
     function (...given) {
-      return around(() => real.apply(this, given));
+      return around(() => real.apply(this, given), given);
     };
   return [owner, Object.fromEntries(names.map((name) => [name, wrap(owner[name] as Call)]))];
+}
+
+/** Makes the clock wait for work that Node does not list among its active resources. */
+function awaitedBy<Result>({ hiddenWork }: HeldTime, work: Promise<Result>): Promise<Result> {
+  hiddenWork.set(work, () => true);
+  return work.finally(() => hiddenWork.delete(work));
 }
 
 /** A thread of a node keeps the process alive exactly while it owes an answer, or is ending. */
@@ -60,7 +66,8 @@ function orderedThreads(time: HeldTime): Replacement[] {
 }
 
 /** Two calls may concern the same file, so each one runs alone. */
-function orderedFiles({ beginInTurn }: HeldTime): Replacement[] {
+function orderedFiles(time: HeldTime): Replacement[] {
+  const { beginInTurn } = time;
   const { promises } = fs;
   const { open } = promises;
   const openOrdered: typeof open = async (...given) => {
@@ -72,9 +79,13 @@ function orderedFiles({ beginInTurn }: HeldTime): Replacement[] {
     );
     return Object.assign(file, methods);
   };
+  // Node does not list a call that reads or writes a whole file. It lists the writes of a stream, whose source may need the clock.
+  const wholeFile = (call: () => unknown, [, contents]: readonly unknown[]) =>
+    beginInTurn(Symbol.asyncIterator in Object(contents) ? call : () => awaitedBy(time, call() as Promise<unknown>));
   return [
     [promises, { open: openOrdered }],
-    wrapped(promises, ['appendFile', 'link', 'readFile', 'rename', 'stat', 'unlink', 'writeFile'], beginInTurn),
+    wrapped(promises, ['appendFile', 'readFile', 'writeFile'], wholeFile),
+    wrapped(promises, ['link', 'rename', 'stat', 'unlink'], beginInTurn),
     wrapped(promises, ['mkdir', 'mkdtemp', 'readdir', 'rm', 'rmdir'], beginInTurn),
     // Streams use these.
     wrapped(fs, ['close', 'fsync', 'open', 'read', 'write', 'writev'], beginInTurn),
@@ -97,11 +108,9 @@ function orderedZlib({ beginInTurn, hiddenWork }: HeldTime, prototype: zlib.Gzip
 }
 
 /** LevelDB works in a thread while one of its native functions owes a result. */
-function orderedLevelDb({ endInTurn, hiddenWork }: HeldTime): Replacement {
+function orderedLevelDb(time: HeldTime): Replacement {
   return wrapped(levelDbBinding, Object.keys(levelDbBinding), (call) => {
     const result = call();
-    if (!(result instanceof Promise)) return result;
-    hiddenWork.set(result, () => true);
-    return endInTurn(result.finally(() => hiddenWork.delete(result)));
+    return result instanceof Promise ? time.endInTurn(awaitedBy(time, result)) : result;
   });
 }
