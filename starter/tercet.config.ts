@@ -8,6 +8,7 @@ export default defineApp({
   name: 'shopping',
   version: 1,
   signUp: true,
+  loginDays: 30,
   templates: {
     // People share whole databases, so each list is a database that is made from this template.
     list: define<Item>({

@@ -1,7 +1,7 @@
 /** The frame of the page: who is signed in, and which list is shown. */
 
 import { useState } from 'react';
-import { useShared, useUser } from 'tercet/react';
+import { useLogin, useShared } from 'tercet/react';
 import { Account } from './account.tsx';
 import { useAttempt } from './attempt.ts';
 import { Invitation, Invite } from './invitations.tsx';
@@ -9,7 +9,7 @@ import { List } from './list.tsx';
 import { tercet } from './tercet.ts';
 
 export function App() {
-  const user = useUser(tercet);
+  const { user, hasEnded } = useLogin(tercet);
   const { attempt, problem } = useAttempt();
   return (
     <>
@@ -23,7 +23,9 @@ export function App() {
       </header>
       <main>
         <p role="alert">{problem}</p>
-        {user ? <Lists key={user} user={user} /> : <Account />}
+        {hasEnded && <p role="alert">Your login has ended. Your edits wait on this device until you sign in.</p>}
+        {(!user || hasEnded) && <Account user={user} />}
+        {user && <Lists key={user} user={user} />}
       </main>
     </>
   );

@@ -3,9 +3,7 @@
 import type { DeviceDatabase } from 'tercet/device';
 import { useSync } from 'tercet/react';
 import type { Item } from '../tercet.config.ts';
-import { Account } from './account.tsx';
 import { useAttempt } from './attempt.ts';
-import { tercet } from './tercet.ts';
 
 export function SyncStatus({ list }: { list: DeviceDatabase<Item> }) {
   const { state, reason, unsent, refused, isOutdated } = useSync(list);
@@ -16,12 +14,6 @@ export function SyncStatus({ list }: { list: DeviceDatabase<Item> }) {
         {state}, {unsent} unsent
         {state !== 'offline' && reason && `: ${reason}`}
       </p>
-      {state === 'signed-out' && (
-        <>
-          <p role="alert">Your login has ended. Your edits wait on this device until you sign in.</p>
-          <Account user={tercet.user} />
-        </>
-      )}
       {state === 'needs-reload' && (
         <p role="alert" className="row">
           <span>{isOutdated ? 'This version of the app is retired.' : 'This tab has lost its storage.'}</span>

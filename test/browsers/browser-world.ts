@@ -27,6 +27,7 @@ const program = `
     return begun;
   };
   window.device = openDevice(node, { name, app: version && { name: 'shop', version: Number(version) } });
+  window.openDevice = openDevice;
   window.otherNotes = () => openDevice(node, { name: 'other' }).database(name);
   window.notes = device.database(own ?? name);
   window.draft = notes.draft('a');

@@ -103,6 +103,8 @@ const onClient: Readonly<Record<Exclude<keyof TercetClient, 'key' | 'session' | 
   createDatabase: ({ name, tercet }, given) => tercet.createDatabase(`${name}-2`, given),
   signUp: ({ name, tercet }, given) => tercet.signUp(name, '', given),
   changePassword: ({ tercet }, given) => tercet.changePassword(admin.name, admin.password, 'new', given),
+  createResetCode: ({ name, tercet }, given) => tercet.createResetCode(name, given),
+  resetPassword: ({ tercet }, given) => tercet.resetPassword(`61.${'9'.repeat(32)}`, 'new', given),
   deleteAccount: ({ tercet }, given) => tercet.deleteAccount(admin.name, admin.password, given),
   deleteDatabase: ({ name, tercet }, given) => tercet.deleteDatabase(name, given),
   // Progress shows only while a switch lasts, and this database has the wanted strategy already.

@@ -180,6 +180,19 @@ test('the sign-up and the origins follow the file, and stay when it is silent', 
   expect(await state('ben')).toEqual([401, null]);
 });
 
+test('a push sets the length of logins at all nodes, and leaves it without the setting', async () => {
+  const { addAccount, as, push } = await openPushWorld();
+  await addAccount('anna', 'root');
+  await expect(push('loginDays: 367')).rejects.toThrow('loginDays can be at most 366');
+  await push('loginDays: 30');
+  expect([(await push('loginDays: 30')).writes, (await push('')).writes]).toEqual([[], []]);
+  const cookie = async () =>
+    (await as(undefined, 'POST /_session', { name: 'anna', password: 'word' })).headers.get('set-cookie');
+  await expect
+    .poll(() => Promise.all([cookie(), cookie(), cookie()]))
+    .toEqual(Array(3).fill(expect.stringContaining('Max-Age=2592000')));
+});
+
 test("a push says which of the nodes' flags overrules the file", async () => {
   const { push } = await openPushWorld({ nodes: 1, signUp: true, corsOrigins: ['https://old.example'] });
   await expect(push("origins: ['https://app.example']")).rejects.toThrow(/^--cors-origins says/);

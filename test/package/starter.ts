@@ -6,6 +6,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { expect, onTestFailed, onTestFinished } from 'vitest';
+import { connect } from '../../src/sdk/client/client.ts';
 import { inspect } from '../apps/inspect.ts';
 import { launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { freePorts } from '../network/ports.ts';
@@ -61,7 +62,7 @@ export async function add(page: Page, text: string): Promise<void> {
   await shows(page, text);
 }
 
-/** Publishes the app as its README says. The page is at localhost and the node at 127.0.0.1, which the app bridges for the cookie. */
+/** Publishes the app as its README says. The page is at localhost and the node at 127.0.0.1, which are two sites. */
 export async function useBuiltApp(folder: string): Promise<void> {
   const [port, nodePort] = await freePorts(2);
   const node = `http://127.0.0.1:${nodePort}`;
@@ -79,7 +80,8 @@ export async function useBuiltApp(folder: string): Promise<void> {
   const preview = await servePage();
   const cem = await signUp(await openBrowser(), 'cem', `http://localhost:${port}`);
 
-  await cem.context().clearCookies();
+  // Each new hash of a password ends its logins.
+  await connect(node).changePassword('cem', 'a long password', 'a long password');
   await add(cem, 'rice');
   await shows(cem, 'Your login has ended');
   expect(await inspect(cem, 'starter-signed-out')).toEqual([]);

@@ -8,6 +8,7 @@ export function Everything({ device, name }: { device: Device; name: string }) {
   const { document, isLoading } = hooks.useDocument(database, 'a');
   const shown = {
     user: hooks.useUser(device),
+    hasEnded: hooks.useLogin(device).hasEnded || undefined,
     state: hooks.useSync(database).state,
     rows: hooks.useLive(database, {}).documents?.length,
     shared: hooks.useShared(device).databases?.length,

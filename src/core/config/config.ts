@@ -111,6 +111,8 @@ export const limits = {
   documentAttachmentsMax: 2_000,
   /** A sign-up. While users' databases have a size, also a user's own document in `_users`, and a `_security` that a user writes. */
   userRecordBytesMax: 65_536,
+  /** The life of a code with which a user chooses a new password: a week. */
+  resetCodeMinutesMax: 10_080,
   /** The people whom a shared database names, and the length of each name. Every node has them in memory. */
   sharedPeopleMax: 200,
   sharedNameBytesMax: 256,

@@ -31,6 +31,8 @@ const gatedSettings = {
   appVersionMin: { release: '0.6.0', subject: '`app_version_min`' },
   // An older node would take writes beyond the quota.
   databaseQuota: { release: '0.6.0', subject: '`database_bytes_max`' },
+  // An older node would end the logins of users after the time of its own option.
+  loginDays: { release: '0.6.0', subject: '`login_days`' },
 } as const;
 export type GatedSetting = keyof typeof gatedSettings;
 

@@ -107,10 +107,10 @@ export interface AccessControl {
   closedSessionCookie(): string;
   /** The user for whom a node has signed this cookie. It looks at no account, and so cannot fail. */
   userOfSessionCookie?(cookieHeader: string | undefined): string | undefined;
-  /** For how long a new cookie counts. */
-  readonly sessionMs?: number;
+  /** For how long a new cookie of this user counts. */
+  readonly sessionMsOf?: (name: string) => number;
   /** The Set-Cookie value that renews a session whose cookie is some time old; undefined when none is needed. */
-  renewedSessionCookie?(credentials: RequestCredentials): string | undefined;
+  readonly renewedSessionCookie?: (cookieHeader: string | undefined) => string | undefined;
   /** Server admins, for the endpoints of CouchDB's configuration. */
   readonly admins?: {
     /** The password hash of each admin, in CouchDB's form. */
@@ -425,7 +425,7 @@ export interface ClusterServices extends LeadershipServices {
   /** Checks in the same way whether a database may get this resolver. */
   requireResolverSupport(requested: RequestedReplication): Promise<void>;
   /** Checks in the same way whether a setting of the cluster may be written. */
-  requireSettingSupport(setting: 'appVersionMin' | 'databaseQuota'): Promise<void>;
+  requireSettingSupport(setting: 'appVersionMin' | 'databaseQuota' | 'loginDays'): Promise<void>;
   /** False also while the release of a member is unknown. */
   doAllMembersRunAtLeast(release: string): boolean;
   /** Runs on the leader only. @throws TercetError `not_found` */

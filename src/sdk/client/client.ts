@@ -12,7 +12,13 @@ import { PreviousWrites } from './documents/previous-writes.ts';
 import { declaredUpgradeOf } from './documents/upgrade-function.ts';
 import { checkCallOptions, extractUrlCredentials, parseAppOption, refuseMisplacedOptions } from './input/options.ts';
 import { DatabaseChangeWatcher } from './live/database-change-watcher.ts';
-import { changePassword, createAccount, deleteAccount, type UserAccountHttpTransport } from './people/accounts.ts';
+import {
+  changePassword,
+  createAccount,
+  deleteAccount,
+  resetPassword,
+  type UserAccountHttpTransport,
+} from './people/accounts.ts';
 import { newSharedDatabaseName } from './people/shared-database-names.ts';
 import { createJsonRequester, followSharedDatabases } from './people/shared-databases-feed.ts';
 import { catchHandlerForStatus, fetchOwnUserName, redeemInvitation } from './people/sharing-requests.ts';
@@ -279,6 +285,38 @@ export class TercetClient {
   }
 
   /**
+   * Makes a code with which a user chooses a new password, for server admins. It holds for one use within `minutes`, by default 60,
+   * and replaces the user's former code. Send it by a way that only this person can read.
+   * @throws RequestError 404 without such a user
+   * @example const { code } = await tercet.createResetCode('anna');
+   */
+  async createResetCode(
+    name: string,
+    options: Call & { readonly minutes?: number } = {},
+  ): Promise<{ readonly code: string; readonly expires: string }> {
+    checkCallOptions(options, 'minutes');
+    // The node refuses terms that it does not know.
+    const { deadlineMs, signal, ...terms } = options;
+    const request = { method: 'POST', path: '/_reset_code', body: { ...terms, name }, write: 'idempotent' } as const;
+    const { code, expires } = await this.#calls.json<Record<'code' | 'expires', string>>({
+      ...request,
+      deadlineMs,
+      signal,
+    });
+    return { code, expires };
+  }
+
+  /**
+   * Sets a new password by a code of {@link createResetCode}, or by a link with the code behind `#`. That ends the user's logins.
+   * Gives the user's name.
+   * @throws RequestError 403 for a code that is wrong, used or ended
+   * @example const name = await tercet.resetPassword(location.hash, newPassword);
+   */
+  async resetPassword(code: string, newPassword: string, options: Call = {}): Promise<string> {
+    return resetPassword(this.#accountTransport(options), code, newPassword);
+  }
+
+  /**
    * Deletes a user. The name stays taken.
    * @throws RequestError 401 for a wrong name or password
    * @example await tercet.deleteAccount('anna', password);
@@ -304,16 +342,17 @@ export class TercetClient {
   #accountTransport(call: Call): UserAccountHttpTransport {
     checkCallOptions(call);
     const left = this.#calls.startDeadline(call);
+    const send = <Answer>(authorization: string | undefined, request: ClientLibraryRequest) =>
+      this.#calls.json<Answer>({
+        ...left(),
+        ...request,
+        headers: authorization === undefined ? {} : { authorization },
+      });
     return {
       credentials: this.#calls.options.credentials,
       request: (path, authorization, body) =>
-        this.#calls.json({
-          ...left(),
-          ...(body && { method: 'PUT', body, write: 'idempotent' }),
-          database: '_users',
-          path,
-          headers: authorization === undefined ? {} : { authorization },
-        }),
+        send(authorization, { ...(body && { method: 'PUT', body, write: 'idempotent' }), database: '_users', path }),
+      post: (path, authorization, body) => send(authorization, { method: 'POST', body, write: 'idempotent', path }),
     };
   }
 }

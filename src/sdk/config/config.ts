@@ -70,6 +70,8 @@ export interface App<Templates extends Definitions = Definitions, Databases exte
   readonly versionMin?: number;
   /** Whether anybody may create an account. */
   readonly signUp?: boolean;
+  /** How many days a user stays signed in without opening the app, up to 366. By default the nodes give one day. */
+  readonly loginDays?: number;
   /** The origins of the pages that may call the nodes, such as `https://app.example`. */
   readonly origins?: readonly string[];
   /** The kinds of databases that people create and share. */

@@ -9,6 +9,7 @@ import {
   changePassword,
   createAccount,
   deleteAccount,
+  resetPassword,
   type UserAccountHttpTransport,
 } from '../client/people/accounts.ts';
 import { newSharedDatabaseName, parseSharedDatabaseName } from '../client/people/shared-database-names.ts';
@@ -30,21 +31,23 @@ import { SimpleEventEmitter } from './ports/change-emitter.ts';
 import type { Addresses, DatabaseOptions, Device, DeviceDatabase, DeviceOptions } from './ports/device-types.ts';
 import { createBrowserStorage } from './storage/browser-storage.ts';
 import { DeviceReplica } from './storage/device-replica.ts';
+import { LoginTokenStore } from './storage/login-token.ts';
 import { flagDatabasePendingCreation, transactOnSharedDatabaseList } from './storage/shared-listing.ts';
 import { clearDeviceReplica, readSignedInUser, storeSignedInUser } from './storage/signed-in-user.ts';
-import { DeviceHttpClient, type DeviceRequestOptions } from './sync/device-http-client.ts';
+import { DeviceHttpClient } from './sync/device-http-client.ts';
+import { signInWithPassword } from './sync/password-sign-in.ts';
 import { BrowserTabCoordinator } from './sync/tab-coordinator.ts';
 
 const userKey = 'user';
 /** Only a node can take the cookie away, so a sign-out without a network has to be finished later. */
 const pendingSignOutKey = 'leaving';
-const sessionMs = 3_000;
 
 export class BrowserDevice extends SimpleEventEmitter implements Device {
   readonly key = randomHex();
   readonly #components: DeviceComponents;
   readonly #opened: DeviceComponents['opened'] = new Set();
   readonly #open = new AbortController();
+  readonly #tokens: LoginTokenStore;
   #signingOut = Promise.resolve();
   #sharing: DeviceSharingManager | undefined;
 
@@ -57,8 +60,9 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
       user = options.credentials?.name,
     } = options;
     const amongTabs = options.storage ? undefined : name;
-    const nodes = new DeviceHttpClient(addresses, options, amongTabs);
-    const tabs = new BrowserTabCoordinator(amongTabs, options.app);
+    this.#tokens = new LoginTokenStore(storage, onFault);
+    const nodes = new DeviceHttpClient(addresses, options, this.#tokens, amongTabs);
+    const tabs = new BrowserTabCoordinator(amongTabs, options.app, nodes.login);
     const onWritten = (space: string) => {
       tabs.post({ kind: 'written', space });
       this.#sharing?.onWritten(space);
@@ -69,8 +73,13 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
     };
     const ofTab = { tab: randomHex(4), opened: this.#opened, newNames: new Set<string>() };
     this.#components = { ...options, ...ofTab, storage, nodes, tabs, onFault, onWritten, sharing };
-    nodes.user = user ?? storage.notes.get(userKey);
-    tabs.subscribe((message) => message.kind === 'session' && this.#switchUser(user ?? message.user));
+    nodes.login.begin(user ?? storage.notes.get(userKey));
+    tabs.subscribe((message) => {
+      if (message.kind === 'session') {
+        this.#tokens.held = message.token;
+        void this.#switchUser(user ?? message.user);
+      } else if (message.kind === 'standing' && message.login) nodes.login.note(message.login);
+    });
     onWindowEvents(['online'], this.#open.signal, () => this.#endSession());
     if (user === undefined) readSignedInUser(storage, (owner) => this.#recover(owner)).catch(onFault);
     this.#endSession();
@@ -78,6 +87,10 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
 
   get user(): string | undefined {
     return this.#components.nodes.user;
+  }
+
+  get login(): Device['login'] {
+    return this.#components.nodes.login;
   }
 
   database<Body extends object>(name: string, options: DatabaseOptions<Body> = {}): DeviceDatabase<Body> {
@@ -121,17 +134,17 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
   async signIn(given?: string, password?: string): Promise<void> {
     const { nodes, onFault, storage } = this.#components;
     let name = given;
+    let token: string | undefined;
     this.#checkSignInArguments(given);
     if (name === undefined) name = (await nodes.json<{ userCtx: { name: string } }>('/_session', {})).userCtx.name;
     else {
-      const body = { name, password };
       await this.#signingOut;
-      await nodes.json('/_session', { body });
-      storage.notes.set(pendingSignOutKey, undefined);
-      // A browser keeps a cookie for each host name, and for each path of a proxy.
-      await this.#requestAtEachNode({ body }, (url) => cookieScopeOf(url) !== cookieScopeOf(nodes.url));
+      token = await signInWithPassword(nodes, { name, password }, () =>
+        storage.notes.set(pendingSignOutKey, undefined),
+      );
     }
     if (!name) throw signedOutError('did_not_happen');
+    await this.#tokens.store(token ? { user: name, token } : undefined);
     await storeSignedInUser(storage, name).catch(onFault);
     await this.#announce(name);
   }
@@ -142,6 +155,7 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
     const { notes } = storage;
     if (!nodes.hasToken) notes.set(pendingSignOutKey, 'yes');
     await storeSignedInUser(storage).catch(onFault);
+    await this.#tokens.store(undefined);
     await this.#announce(undefined);
     this.#endSession();
     // A write may have begun while the earlier ones were ending.
@@ -171,6 +185,11 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
     if (name === this.user) await this.signIn(name, newPassword);
   }
 
+  async resetPassword(code: string, newPassword: string): Promise<void> {
+    this.#checkSignInArguments(code);
+    await this.signIn(await resetPassword(this.#accountTransport(), code, newPassword), newPassword);
+  }
+
   async deleteAccount(name?: string, password?: string): Promise<void> {
     const { user } = this;
     this.#checkSignInArguments(name);
@@ -198,6 +217,7 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
       credentials,
       request: (path, authorization, body) =>
         nodes.json(`/_users${path}`, { authorization, ...(body && { method: 'PUT', body }) }),
+      post: (path, authorization, body) => nodes.json(path, { authorization, body }),
     };
   }
 
@@ -225,14 +245,14 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
 
   async #announce(user: string | undefined): Promise<void> {
     this.#components.storage.notes.set(userKey, user);
-    this.#components.tabs.post({ kind: 'session', user });
+    this.#components.tabs.post({ kind: 'session', user, token: this.#tokens.held });
     await this.#switchUser(user);
   }
 
   async #switchUser(user: string | undefined): Promise<void> {
     await this.#flush();
     if (this.#open.signal.aborted) return;
-    this.#components.nodes.user = user;
+    this.#components.nodes.login.begin(user);
     for (const database of this.#opened) {
       const name = databaseNameAfterSignIn(user, database.givenName);
       // A database that was made while nobody was signed in may become one that is open already.
@@ -253,25 +273,14 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
   }
 
   #endSession(): void {
-    const { onFault, storage } = this.#components;
+    const { nodes, onFault, storage } = this.#components;
     const end = async () => {
-      if (storage.notes.get(pendingSignOutKey) && (await this.#requestAtEachNode({ method: 'DELETE' })))
+      if (
+        storage.notes.get(pendingSignOutKey) &&
+        (await nodes.requestSessionAt(await nodes.urls(), { method: 'DELETE' }))
+      )
         storage.notes.set(pendingSignOutKey, undefined);
     };
     this.#signingOut = this.#signingOut.then(end).catch(onFault);
   }
-
-  /** Gives whether all nodes have answered. */
-  async #requestAtEachNode(request: DeviceRequestOptions, isAsked = (_: string) => true): Promise<boolean> {
-    const { nodes, onFault } = this.#components;
-    const urls = (await nodes.urls()).filter(isAsked);
-    const send = (url: string) =>
-      nodes.json('/_session', { ...request, url, silenceMs: sessionMs }).catch((error) => void onFault(error));
-    return (await Promise.all(urls.map(send))).every(Boolean);
-  }
-}
-
-function cookieScopeOf(url = ''): string {
-  const address = new URL(url, 'http://localhost');
-  return address.hostname + address.pathname;
 }

@@ -35,6 +35,19 @@ export function useUser(device: Pick<Device, 'key' | 'subscribe' | 'user'>): str
 }
 
 /**
+ * The person who is signed in, and whether the nodes refuse that login. A page then asks for the password again.
+ * @example const { user, hasEnded } = useLogin(tercet);
+ */
+export function useLogin(device: Pick<Device, 'key' | 'login' | 'subscribe' | 'user'>): {
+  readonly user: string | undefined;
+  readonly hasEnded: boolean;
+} {
+  const { key, login } = device;
+  const hasEnded = useWatched({ key, subscribe: login.subscribe }, () => login.hasEnded, false);
+  return { user: useUser(device), hasEnded };
+}
+
+/**
  * The status of a database's sync. It is `connecting` on a server, and while React hydrates.
  * @example const { state, unsent } = useSync(tasks);
  */

@@ -28,7 +28,7 @@ type DocumentComparer = (
 ) => AuditedChange | undefined;
 
 /** An admin can write anything into the settings, and a function may hold a key. So lines show only values of these kinds. */
-const shownSections = ['chttpd', 'cors', 'couch_peruser', 'couchdb'];
+const shownSections = ['chttpd', 'chttpd_auth', 'cors', 'couch_peruser', 'couchdb'];
 const shownTemplateFields = ['bytes_max', 'creators', 'databases_max', 'replication'];
 
 /** @param ownTrail for writes whose options name none: those of the node itself */

@@ -290,9 +290,9 @@ describe('sessions', () => {
   test('it is renewed early for who is active, so that an idle user stays signed in', async () => {
     const { access, clock } = await openAccess();
     const { setCookie } = await access.openSession('root', 'toor', 'a');
-    expect(access.renewedSessionCookie?.(cookieOf(setCookie))).toBeUndefined();
+    expect(access.renewedSessionCookie?.(cookieOf(setCookie).cookie)).toBeUndefined();
     clock.jump(61_000);
-    const renewed = access.renewedSessionCookie?.(cookieOf(setCookie));
+    const renewed = access.renewedSessionCookie?.(cookieOf(setCookie).cookie);
     clock.jump(550_000);
     expect(access.authenticate(cookieOf(setCookie))).toMatchObject({ by: 'anonymous' });
     expect(access.authenticate(cookieOf(renewed!))).toMatchObject({ name: 'root' });

@@ -19,6 +19,7 @@ import { invalidTokenError } from './jwt-claims.ts';
 import type { JwtVerifier } from './jwt-verifier.ts';
 import { equalsInConstantTime, type KeyRing } from './key-ring.ts';
 import { type LoginAccount, principalOfAccount, refreshPrincipal } from './login-account.ts';
+import { userLoginMsOf } from './login-length.ts';
 import { parseOnBehalfOfHeader } from './on-behalf-of.ts';
 import {
   hashPassword,
@@ -51,7 +52,7 @@ export interface AccessControlContext
   readonly catchUp?: () => Promise<void>;
   /** The iterations of a new password hash; tests take fewer. */
   readonly hashIterations?: number | undefined;
-  /** How long a session lasts without a request. */
+  /** How long a session lasts without a request, unless a setting gives users another time. */
   readonly sessionMs: number;
   /** Whether a session alone is too little to set a new password. */
   readonly needsOldPassword?: boolean;
@@ -99,7 +100,10 @@ export async function createAccessControl(context: AccessControlContext): Promis
         return isRight;
       }),
   });
-  const cookies = createSessionCookieSigner(context.loginKeys, context.sessionMs, context);
+  // An app chooses only for its users. A server admin's login opens every database.
+  const sessionMsOf = (name: string) =>
+    (admins.find(name) ? undefined : userLoginMsOf(context.settings?.sections())) ?? context.sessionMs;
+  const cookies = createSessionCookieSigner(context.loginKeys, sessionMsOf, context);
   const peerProofVerifier =
     context.peerSecrets.length === 0 ? undefined : createPeerAuthProofVerifier(context.peerSecrets, clock);
   const withoutCredentials = admins.areNamed ? anonymous : adminParty;
@@ -116,8 +120,8 @@ export async function createAccessControl(context: AccessControlContext): Promis
     // Only users who have signed in reach these hooks.
     hash: (password, by) => authWork.run({ kind: 'new_password', who: `user:${by.name}` }, () => hash(password)),
   });
-  const cookieLoginOf = (credentials: RequestCredentials) =>
-    accountOfCookie(credentials, cookies, accounts.find, clock);
+  const cookieLoginOf = (cookieHeader: string | undefined) =>
+    accountOfCookie(cookieHeader, cookies, accounts.find, clock);
   const authenticateClient = (
     credentials: RequestCredentials,
     cookieLogin: { readonly account: LoginAccount } | undefined,
@@ -141,11 +145,11 @@ export async function createAccessControl(context: AccessControlContext): Promis
         const person = tokens.check(authorization.slice('bearer'.length).trim(), remoteAddress);
         return person instanceof Promise ? person.then(refuseAdminName) : refuseAdminName(person);
       }
-      const cookieLogin = cookieLoginOf(credentials);
+      const cookieLogin = cookieLoginOf(credentials.cookie);
       // Another node may have signed the cookie for a user, or a password, that has not reached this node yet.
       const mayBeNew = cookieLogin === undefined && cookies.read(credentials.cookie, clock.now()) !== undefined;
       if (!mayBeNew || context.catchUp === undefined) return authenticateClient(credentials, cookieLogin);
-      return context.catchUp().then(() => authenticateClient(credentials, cookieLoginOf(credentials)));
+      return context.catchUp().then(() => authenticateClient(credentials, cookieLoginOf(credentials.cookie)));
     },
     findUser: accounts.find,
     refreshPrincipal: (principal) => refreshPrincipal(principal, accounts.find),
@@ -167,11 +171,11 @@ export async function createAccessControl(context: AccessControlContext): Promis
     },
     signUpByOption: tokens?.hasPlainNames ? false : context.signUpByOption,
     providers: tokens && (() => tokens.states()),
-    sessionMs: context.sessionMs,
+    sessionMsOf,
     closedSessionCookie: cookies.expiredCookie,
     userOfSessionCookie: (cookieHeader) => cookies.read(cookieHeader, clock.now())?.name,
-    renewedSessionCookie(credentials) {
-      const cookieLogin = cookieLoginOf(credentials);
+    renewedSessionCookie(cookieHeader) {
+      const cookieLogin = cookieLoginOf(cookieHeader);
       if (cookieLogin === undefined || !cookies.needsRenewal(cookieLogin, clock.now())) return undefined;
       return cookies.issue(cookieLogin.account.name, cookieLogin.account.sessionTags, clock.now());
     },
@@ -230,12 +234,12 @@ function parseBasic(authorization: string | undefined): PasswordCredentials | un
 }
 
 function accountOfCookie(
-  { cookie }: RequestCredentials,
+  cookieHeader: string | undefined,
   cookies: SessionCookieSigner,
   find: (name: string) => LoginAccount | undefined,
   clock: Clock,
 ) {
-  const cookieLogin = cookies.read(cookie, clock.now());
+  const cookieLogin = cookies.read(cookieHeader, clock.now());
   const account = cookieLogin && find(cookieLogin.name);
   if (cookieLogin === undefined || account === undefined) return undefined;
   const isCurrent = equalsInConstantTime(cookieLogin.tag, account.sessionTags[cookieLogin.keyIndex]!);

@@ -50,20 +50,22 @@ export function createPasswordAuthenticator({ catchUp, clock, find, dummyHash, v
   const inFlight = new Map<string, Promise<boolean>>();
 
   const attempt = async ({ address, name, password }: LoginAttempt, account: LoginAccount | undefined) => {
-    const waitMs = lockout.remainingMs(name, address);
+    // Guesses count for one password. A person who has forgotten it can use the next one at once.
+    const guessed = `${account?.sessionTags[0]} ${name}`;
+    const waitMs = lockout.remainingMs(guessed, address);
     if (waitMs > 0) throw lockedOutError(waitMs);
-    lockout.begin(name, address);
+    lockout.begin(guessed, address);
     const loginSource = `${address} ${name}`;
     const requester: AuthWorkRequester = knownSources.has(loginSource)
       ? { kind: 'familiar', who: name }
       : { kind: 'stranger', who: address };
     const isRight = await verify(requester, password, account?.hash ?? dummyHash).catch((error: unknown) => {
       // The password was never checked, so this was no wrong guess.
-      lockout.withdraw(name, address);
+      lockout.withdraw(guessed, address);
       throw error;
     });
     if (!isRight || account === undefined) return false;
-    lockout.forgive(name, address);
+    lockout.forgive(guessed, address);
     knownSources.set(loginSource, true);
     return true;
   };

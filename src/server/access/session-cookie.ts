@@ -45,7 +45,7 @@ export interface SessionCookieSigner {
 
 export function createSessionCookieSigner(
   keys: KeyRing,
-  sessionMs: number,
+  sessionMsOf: (name: string) => number,
   { endsLogins = false } = {},
 ): SessionCookieSigner {
   const parse = (value: string): SessionCookiePayload | undefined => {
@@ -71,21 +71,30 @@ export function createSessionCookieSigner(
     issue(name, tags, now) {
       const head = `${Buffer.from(name).toString('base64url')}.${now.toString(36)}`;
       const value = [head, ...keys.flatMap((key, at) => [tags[at], signWithKey(key, `${head}.${tags[at]}`)])].join('.');
-      return `${sessionCookieName}=${value}; ${attributes(now + sessionMs, Math.floor(sessionMs / 1000))}`;
+      const sessionMs = sessionMsOf(name);
+      return `${cookieHeaderOf(value)}; ${attributes(now + sessionMs, Math.floor(sessionMs / 1000))}`;
     },
     read(cookieHeader, now) {
       if (cookieHeader === undefined) return undefined;
       // A cookie of another path or domain can have the same name, and may stand before ours.
       for (const value of cookieValues(cookieHeader)) {
         const session = parse(value);
-        if (session !== undefined && now - session.issuedAt < sessionMs) return session;
+        if (session !== undefined && now - session.issuedAt < sessionMsOf(session.name)) return session;
       }
       return undefined;
     },
     expiredCookie: () => `${sessionCookieName}=; ${attributes(0, 0)}`,
-    needsRenewal: ({ issuedAt, keyIndex }, now) =>
-      keyIndex < keys.length - 1 ? !endsLogins : now - issuedAt > Math.min(renewalMs, sessionMs / 10),
+    needsRenewal: ({ issuedAt, keyIndex, name }, now) =>
+      keyIndex < keys.length - 1 ? !endsLogins : now - issuedAt > Math.min(renewalMs, sessionMsOf(name) / 10),
   };
+}
+
+export function cookieHeaderOf(value: string): string {
+  return `${sessionCookieName}=${value}`;
+}
+
+export function valueOfSetCookie(setCookie: string): string {
+  return setCookie.slice(sessionCookieName.length + 1, setCookie.indexOf(';'));
 }
 
 /** The values in the order of the header; some clients put quotes around a value. */

@@ -44,6 +44,7 @@ import { handlePullDocumentGrave } from './endpoints/graves.ts';
 import { handleWritePermissionCheck } from './endpoints/may-write.ts';
 import { handlePrometheusMetrics } from './endpoints/metrics.ts';
 import { handleChangeNodeConfig, handleGetNodeInfo } from './endpoints/node-info.ts';
+import { handleCreateResetCode, handleResetPassword } from './endpoints/password-reset.ts';
 import { handleLivenessProbe, handleReadinessProbe } from './endpoints/probes.ts';
 import { handleDecideQuarantinedRevs, handleListQuarantinedRevs } from './endpoints/quarantine.ts';
 import {
@@ -191,6 +192,8 @@ export const httpRoutes: HttpRouteTable = {
         ...server('nobody_asked', { POST: handleLogin, DELETE: handleLogout }),
       ]),
     ],
+    ['_reset_code', server('admin', { POST: handleCreateResetCode })],
+    ['_reset_password', server('anyone', { POST: handleResetPassword })],
     ['_calls', server('anyone', { GET: handleCallSocketUpgrade })],
     ['_news', server('anyone', { POST: handleMultiDatabaseChangeFeed })],
     ['_shared', server('anyone', { GET: handleListSharedDatabases, DELETE: handleLeaveSharedDatabases })],

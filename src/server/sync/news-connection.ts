@@ -52,7 +52,7 @@ export class NewsConnection implements BatchConnection {
       return 'again';
     });
     // This answer renews an old cookie. The client has to come again while the new one counts.
-    const { sessionMs } = services.access;
+    const sessionMs = principal.name && services.access.sessionMsOf?.(principal.name);
     this.#loginEndMs =
       principal.by === 'cookie' && sessionMs ? services.clock.now() + sessionMs / 2 : principal.untilMs;
     if (principal.by === 'cookie') {

@@ -14,6 +14,7 @@ import { findBuiltInReducer } from '../../core/query/built-in-reduces.ts';
 import { appNameRule, isAppName } from '../../core/sync/app-versions.ts';
 import { foundMoveRulesOf } from '../../sdk/client/documents/move-rules.ts';
 import { databaseCreationBody } from '../../sdk/client/strategies/database-creation-body.ts';
+import { loginDaysMax } from '../../server/access/login-length.ts';
 import { ackParameterNames } from '../../server/http/input/ack-parameters.ts';
 import { leaderlessParameterNames } from '../../server/http/input/leaderless-parameters.ts';
 import {
@@ -49,6 +50,7 @@ export interface AppSpec {
   readonly version: number;
   readonly versionMin: number;
   readonly signUp: boolean | undefined;
+  readonly loginDays: number | undefined;
   readonly origins: readonly string[] | undefined;
   /** The prefix by which the app knows the users' databases. Undefined if nothing depends on it. */
   readonly perUserPrefix: string | undefined;
@@ -62,6 +64,7 @@ const appNames = [
   'version',
   'versionMin',
   'signUp',
+  'loginDays',
   'origins',
   'templates',
   'databases',
@@ -82,6 +85,9 @@ export function parseAppSpec(exported: unknown, modules: readonly string[]): App
   const [version = 1, versionMin = 1] = ['version', 'versionMin'].map((key) => countIn(app, key, 1));
   if (versionMin > version) throw new OptionsError(`versionMin ${versionMin} would retire this version, ${version}.`);
   if (signUp !== undefined && typeof signUp !== 'boolean') throw new OptionsError('signUp must be true or false.');
+  const loginDays = countIn(app, 'loginDays', 1);
+  if (loginDays !== undefined && loginDays > loginDaysMax)
+    throw new OptionsError(`loginDays can be at most ${loginDaysMax}.`);
   const each = <Spec>(key: string, parse: (name: string, value: unknown, modules: readonly string[]) => Spec) =>
     Object.entries(within(key, () => objectWith(app[key] ?? {}))).map(([member, value]) =>
       within(`${key}.${member}`, () => parse(member, value, modules)),
@@ -90,7 +96,7 @@ export function parseAppSpec(exported: unknown, modules: readonly string[]): App
   const templates = [...each('templates', parseTemplate), ...ofUsers];
   const origins = textsIn(app, 'origins')?.map(originOf);
   const [perUserPrefix, databases] = [perUserPrefixOf(app), each('databases', parseDatabase)];
-  return { name, version, versionMin, signUp, origins, perUserPrefix, templates, databases };
+  return { name, version, versionMin, signUp, loginDays, origins, perUserPrefix, templates, databases };
 }
 
 function perUserPrefixOf({ perUser, perUserPrefix }: JsonObject): string | undefined {

@@ -1,4 +1,4 @@
-/** Plans the changes of a cluster's written settings: origins, quotas, the users' databases, the sign-up and retired versions. */
+/** Plans the changes of a cluster's written settings: origins, quotas, the users' databases, the sign-up, logins and retired versions. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isLoopbackHost, OptionsError } from '../../core/config/config.ts';
@@ -6,6 +6,7 @@ import { type ReplicationStrategyName, usesPullReplication } from '../../core/co
 import type { ClusterOverview } from '../../core/overview/overview.ts';
 import { appVersionMinSection } from '../../core/sync/app-versions.ts';
 import { databaseQuotaSection } from '../../server/access/database-quotas.ts';
+import { loginDaysSetting } from '../../server/access/login-length.ts';
 import { perUserDatabaseTemplateName } from '../../server/sharing/shared-database-names.ts';
 import { createDatabaseIfMissing, requestJsonWithRetry } from '../admin/database-requests.ts';
 import { NodeAdminRequestError, type RunningNodeClient } from '../admin/running-node-client.ts';
@@ -28,7 +29,7 @@ export async function planClusterSettings({ isForced, node }: PushContext, app: 
   const sections = await requestJsonWithRetry<Sections>(node, 'GET', configPath);
   const overview = await fetchOverview(node);
   const plan = (title: string, settings: readonly Setting[]) => planSettings(node, sections, title, settings);
-  const { databases, name, origins, signUp, version, versionMin } = app;
+  const { databases, loginDays, name, origins, signUp, version, versionMin } = app;
   const oldest = Number(new Map(Object.entries(sections[appVersionMinSection] ?? {})).get(name) ?? 1);
   if (version < oldest && !isForced)
     throw new OptionsError(
@@ -42,6 +43,9 @@ export async function planClusterSettings({ isForced, node }: PushContext, app: 
       'set quotas',
       databases.map((each) => [databaseQuotaSection, each.name, each.bytesMax?.toString()]),
     ),
+    ...(loginDays === undefined
+      ? []
+      : plan('set the length of logins', [[loginDaysSetting.section, loginDaysSetting.name, `${loginDays}`]])),
     ...noteOneDisk(app, overview),
   ];
   const last = [

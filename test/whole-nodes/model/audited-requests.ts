@@ -69,6 +69,9 @@ const routes: Readonly<Record<string, Describe>> = {
   'POST /_cluster/promote': ({ body }) => ({ actions: ['cluster.promote'], target: body.node }),
   'POST /_cluster/transfer': ({ body }) => ({ actions: ['cluster.transfer'], target: body?.node ?? '' }),
   'POST /_attachments/*': () => ({ actions: ['bucket.uploads', 'bucket.take_over', 'bucket.sweep'] }),
+  'POST /_reset_code': ({ body }) => ({ actions: ['user.reset_code'], target: body.name }),
+  // A follower that loses the leader's answer has not looked into the code.
+  'POST /_reset_password': () => ({ actions: ['user.change'] }),
   'DELETE /_shared': () => ({ actions: ['security.leave', 'database.delete'] }),
   'PUT /_users/org.couchdb.user:*': describeAccount,
   'DELETE /_users/org.couchdb.user:*': ofFirstName('user.delete'),

@@ -1,17 +1,19 @@
 /**
- * Sign-up, change of password and deletion of an account in `_users`, for the HTTP client and the browser device. Each
+ * Sign-up, change and reset of a password, and deletion of an account, for the HTTP client and the browser device. Each
  * request may be repeated at another node. A repeat of a request that was done is refused, so the password that works
  * afterwards tells what happened.
  */
 
-import { RequestError, rethrowAfterWrite } from '../client-errors.ts';
+import { invalidCallError, RequestError, rethrowAfterWrite } from '../client-errors.ts';
 import { basicAuthorization } from '../requests/wire.ts';
 
 export interface UserAccountHttpTransport {
   /** The credentials with which the caller signs its requests. They get a new password. */
   readonly credentials?: { readonly name: string; password: string } | undefined;
-  /** Reads a document of `_users`, or writes `body` there. `authorization` replaces the caller's credentials and cookie. */
+  /** Reads a document of `_users`, or writes `body` there. `authorization` replaces the caller's credentials and login. */
   request(path: string, authorization: string | undefined, body?: object): Promise<UserDocument>;
+  /** As `request`, for a path outside `_users`. */
+  post(path: string, authorization: string | undefined, body: object): Promise<unknown>;
 }
 
 interface UserDocument {
@@ -24,8 +26,7 @@ export async function createAccount(
   name: string,
   password: string,
 ): Promise<void> {
-  // A node refuses the credentials of a user who does not exist yet.
-  const authorization = transport.credentials?.name === name ? '' : undefined;
+  const authorization = authorizationWithout(transport, name);
   try {
     await transport.request(userDocumentPath(name), authorization, { type: 'user', name, password, roles: [] });
   } catch (failure) {
@@ -47,6 +48,25 @@ export async function changePassword(
   const change = ({ _conflicts, ...user }: UserDocument) => [{ ...user, password: newPassword ?? '' }];
   await updateUserDocument(transport, { name, password }, change, () => isPasswordValid(transport, name, newPassword));
   if (transport.credentials?.name === name) transport.credentials.password = newPassword;
+}
+
+/** Gives the name of the user. @param link a code, or a link that has the code behind its `#` */
+export async function resetPassword(
+  transport: UserAccountHttpTransport,
+  link: string,
+  password: string,
+): Promise<string> {
+  const [code, hex] = /^((?:[\da-f]{2})+)\.[\da-f]{32}$/.exec(String(link).split('#').at(-1)!.trim()) ?? [];
+  if (!hex) throw invalidCallError('This is not a code for a new password.');
+  const name = new TextDecoder().decode(Uint8Array.from(hex.match(/../g)!, (byte) => Number.parseInt(byte, 16)));
+  try {
+    await transport.post('/_reset_password', authorizationWithout(transport, name), { code, password });
+  } catch (error) {
+    const mayBeDone = error instanceof RequestError && error.writeOutcome === 'unknown';
+    if (!(mayBeDone && (await isPasswordValid(transport, name, password)))) throw error;
+  }
+  if (transport.credentials?.name === name) transport.credentials.password = password;
+  return name;
 }
 
 export function deleteAccount(transport: UserAccountHttpTransport, name: string, password: string): Promise<void> {
@@ -89,6 +109,11 @@ async function isPasswordValid(transport: UserAccountHttpTransport, name: string
     if (error instanceof RequestError && error.status === 401) return false;
     return rethrowAfterWrite(error);
   }
+}
+
+/** A node refuses the credentials of a user who does not exist yet, or who has forgotten the password. */
+function authorizationWithout({ credentials }: UserAccountHttpTransport, name: string): '' | undefined {
+  return credentials?.name === name ? '' : undefined;
 }
 
 function withReason(refusal: RequestError, reason: string): RequestError {

@@ -65,6 +65,8 @@ export interface Device extends Watched {
   readonly key: string;
   /** The owner of the replica. The name stays while the device is offline, and when the login expires. */
   readonly user: string | undefined;
+  /** `hasEnded` is true once the sync of any tab has found that the nodes refuse the login of `user`. Edits go on, and wait for `signIn`. */
+  readonly login: Watched & { readonly hasEnded: boolean };
   /**
    * Opens a database and keeps it in sync. Equal options give the same object. Another `selector` or `schema` gives another view of
    * the same replica, and a call without a schema keeps an earlier one. The other options hold for all views, and `close` closes them all.
@@ -77,7 +79,7 @@ export interface Device extends Watched {
   /**
    * Signs in, and goes on with the sync. Another name opens another replica, which open databases and live queries then show.
    * Unsent edits that were made while nobody was signed in become this person's.
-   * @throws RequestError 401 for a wrong name or password; NoAnswerError
+   * @throws RequestError 401 for a wrong name or password, or `no_cookie` if nothing can keep the login; NoAnswerError
    */
   signIn(name: string, password: string): Promise<void>;
   /**
@@ -91,6 +93,12 @@ export interface Device extends Watched {
   signUp(name: string, password: string): Promise<void>;
   /** This device stays signed in, and the person's other devices need `signIn`. @throws RequestError 401 for a wrong password */
   changePassword(name: string, password: string, newPassword: string): Promise<void>;
+  /**
+   * Sets a new password by a code of the client's `createResetCode`, or by a link with the code behind `#`, and signs its user in.
+   * That ends the person's other logins. Unsent edits stay, on all devices.
+   * @throws RequestError 403 for a code that is wrong, used or ended; NoAnswerError
+   */
+  resetPassword(code: string, newPassword: string): Promise<void>;
   /** Deletes the user, and signs out. The name stays taken. @throws RequestError 401 for a wrong password */
   deleteAccount(name: string, password: string): Promise<void>;
   /** For the person of the option `token`: leaves all shared databases, and signs out. The app deletes the account at the provider. */

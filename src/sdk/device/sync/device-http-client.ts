@@ -18,8 +18,10 @@ import { withAppParameter } from '../../client/requests/url-paths.ts';
 import { onAbort } from '../../client/requests/waiting.ts';
 import { basicAuthorization, normalizeBaseUrl } from '../../client/requests/wire.ts';
 import type { Addresses, DeviceOptions } from '../ports/device-types.ts';
+import type { LoginTokenStore } from '../storage/login-token.ts';
 import { ConcurrencyLimiter } from './concurrency-limiter.ts';
 import { crossTabStreamOf } from './cross-tab-notifications.ts';
+import { DeviceLoginState } from './login-state.ts';
 import { PasswordRetries } from './password-retries.ts';
 
 export interface DeviceRequestOptions {
@@ -33,6 +35,8 @@ export interface DeviceRequestOptions {
   readonly authorization?: string | undefined;
   /** The person for whom the device asks. A node answers 401 if the session or token is somebody else's. */
   readonly user?: string | undefined;
+  /** Finds out whether the cookie alone is enough. */
+  readonly withoutToken?: boolean;
   /** Asks this node and no other. */
   readonly url?: string;
   /** A program's own request, which is sent as it is. An answer of any status ends it. */
@@ -40,6 +44,7 @@ export interface DeviceRequestOptions {
 }
 
 const silenceMsDefault = 15_000;
+const sessionSilenceMs = 3_000;
 /** A page sees no progress of an upload, so it waits as long as a slow line would need. */
 const slowBytesPerMs = 16;
 /** A quiet connection is renewed after five minutes. That renews the session, and finds a node that is cut off from the others. */
@@ -57,7 +62,7 @@ export class DeviceHttpClient {
   deltasUrl: string | undefined;
   /** As the first line of the last pull has named it. Zero: no version is retired. */
   appVersionMin = 0;
-  user: string | undefined;
+  readonly login = new DeviceLoginState();
   readonly pulls = new ConcurrencyLimiter(pullsMax);
   readonly #passwordRetries = new PasswordRetries();
   readonly #positions = new Map<string, () => string | undefined>();
@@ -91,16 +96,27 @@ export class DeviceHttpClient {
   });
   readonly #addresses: Addresses;
   readonly #options: DeviceOptions;
+  readonly #tokens: LoginTokenStore;
   readonly #device: string | undefined;
   #urls: string[] = [];
   /** `name=value` by name, because a proxy may set cookies too. Only outside a browser, which keeps cookies to itself. */
   readonly #cookies = new Map<string, string>();
 
   /** @param device its name, if other tabs may have the same device open */
-  constructor(addresses: Addresses, options: DeviceOptions, device?: string) {
+  constructor(addresses: Addresses, options: DeviceOptions, tokens: LoginTokenStore, device?: string) {
+    this.#tokens = tokens;
     this.#device = device;
     this.#addresses = addresses;
     this.#options = options;
+  }
+
+  get user(): string | undefined {
+    return this.login.status.user;
+  }
+
+  /** Whether the program's `headers` leave no place for the token of a password login. */
+  get hasOwnAuthorization(): boolean {
+    return new Headers(this.#options.headers).has('authorization');
   }
 
   get hasToken(): boolean {
@@ -120,9 +136,18 @@ export class DeviceHttpClient {
     );
   }
 
-  /** Runs a round of a sync, which begins with a request. See {@link PasswordRetries.run}. */
+  /** Runs a round of a sync, which begins with a request that names the user. See {@link PasswordRetries.run}. */
   runSyncRound<Result>(round: () => Promise<Result>, isAsked: boolean): Promise<Result> {
-    return this.#sendsPassword ? this.#passwordRetries.run(round, isAsked) : round();
+    return this.login.observe(this.#sendsPassword ? this.#passwordRetries.run(round, isAsked) : round());
+  }
+
+  /** Signs in or out at each of these nodes. Gives whether all have answered. */
+  async requestSessionAt(urls: readonly string[], request: DeviceRequestOptions): Promise<boolean> {
+    const send = (url: string) =>
+      this.json('/_session', { ...request, url, silenceMs: sessionSilenceMs }).catch(
+        (error) => void this.#options.onFault?.(error),
+      );
+    return (await Promise.all(urls.map(send))).every(Boolean);
   }
 
   /** Calls back when the database may have changed at the present node. The signal or the returned function stops that. */
@@ -169,7 +194,7 @@ export class DeviceHttpClient {
     if (at > 0) this.#urls.push(...this.#urls.splice(0, at));
   }
 
-  async #fetch(url: string, init: RequestInit): Promise<Response> {
+  async #fetch(url: string, init: RequestInit, { withoutToken }: DeviceRequestOptions): Promise<Response> {
     const { app, credentials, fetch: send = fetch, token } = this.#options;
     const target = withAppParameter(url, app);
     const headers = new Headers(this.#options.headers);
@@ -187,7 +212,13 @@ export class DeviceHttpClient {
       };
       return hasSession && !headers.has('authorization') ? sendWithBearerToken(token, sendWith) : sendWith();
     }
+    const { user } = this;
+    const mayHaveLoginToken = hasSession && user !== undefined && !withoutToken && !headers.has('authorization');
+    const sent = mayHaveLoginToken && (await this.#tokens.tokenOf(user));
+    if (sent) headers.set('authorization', `Session ${sent}`);
     const response = await send(target, { credentials: hasSession ? 'include' : 'omit', ...init, headers });
+    const renewed = sent && response.headers.get('tercet-login');
+    if (renewed) this.#tokens.renew(sent, renewed);
     // Older browsers lack the method.
     for (const cookie of response.headers.getSetCookie?.() ?? [])
       this.#cookies.set(cookie.split('=')[0]!, cookie.split(';')[0]!);
@@ -230,7 +261,7 @@ export class DeviceHttpClient {
       send: async (url, { signal }) => {
         // The provider would keep the device waiting once for each node.
         if (noToken) throw noToken;
-        const response = await this.#fetch(url + target, init ?? { ...own, signal });
+        const response = await this.#fetch(url + target, init ?? { ...own, signal }, options);
         // A site's server or a hotspot answers with a page.
         if (body && isHtmlPage(response) && (response.ok || response.status === 405))
           throw new TypeError(describeProxyAnswer(response));

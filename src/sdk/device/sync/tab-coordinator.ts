@@ -15,11 +15,18 @@ import { onAbort } from '../../client/requests/waiting.ts';
 import type { AppVersion } from '../../client/types/client-types.ts';
 import { browserGlobals, onWindowEvents } from '../ports/browser.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
+import type { LoginToken } from '../storage/login-token.ts';
+import type { DeviceLoginState, LoginStatus } from './login-state.ts';
 import type { SyncLoopStatus } from './sync-loop.ts';
 
 /** Tabs of other releases read these keys. `question` asks the holder for its status, and `standing` answers. */
 type Message =
-  | { readonly kind: 'session'; readonly user: string | undefined; readonly space?: undefined }
+  | {
+      readonly kind: 'session';
+      readonly user: string | undefined;
+      readonly token?: LoginToken | undefined;
+      readonly space?: undefined;
+    }
   | { readonly kind: 'written' | 'farewell'; readonly space: string }
   | { readonly kind: 'question'; readonly space: string; readonly selectors?: SingleTabTask['selectors'] }
   | {
@@ -28,6 +35,7 @@ type Message =
       readonly standing: SyncLoopStatus;
       readonly sinceMs: number;
       readonly appVersion?: number | undefined;
+      readonly login?: LoginStatus | undefined;
     };
 
 interface SingleTabTask {
@@ -50,11 +58,13 @@ const probeIntervalMs = 3_000;
 export class BrowserTabCoordinator extends SimpleEventEmitter<Message> {
   readonly #name: string | undefined;
   readonly #app: AppVersion | undefined;
+  readonly #login: DeviceLoginState | undefined;
   #channel: InstanceType<typeof BroadcastChannel> | undefined;
 
   /** @param name undefined for a storage that no other tab uses */
-  constructor(name: string | undefined, app?: AppVersion) {
+  constructor(name: string | undefined, app?: AppVersion, login?: DeviceLoginState) {
     super();
+    this.#login = login;
     this.#name = name;
     this.#app = app;
     if (name === undefined) return;
@@ -125,7 +135,9 @@ export class BrowserTabCoordinator extends SimpleEventEmitter<Message> {
     const sinceMs = Date.now() + Math.random();
     let loopStatus: SyncLoopStatus = { state: 'connecting' };
     const appVersion = this.#app?.version;
-    const answer = () => isAble() && this.post({ kind: 'standing', space, standing: loopStatus, sinceMs, appVersion });
+    const answer = () =>
+      isAble() &&
+      this.post({ kind: 'standing', space, standing: loopStatus, sinceMs, appVersion, login: this.#login?.status });
     const stop = this.subscribe((message) => {
       if (message.space !== space) return;
       if (message.kind === 'question') answer();

@@ -10,6 +10,7 @@ import { failure, type TercetError } from '../../../core/errors/errors.ts';
 import { appNameRule, appVersionMinSection, isAppName, isAppVersion } from '../../../core/sync/app-versions.ts';
 import { validateDatabaseName } from '../../../storage/database/databases.ts';
 import { databaseQuotaSection, isDatabaseQuota } from '../../access/database-quotas.ts';
+import { isLoginDays, loginDaysSetting } from '../../access/login-length.ts';
 import { defaultCorsSettings } from '../exchange/cors.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonBody } from '../exchange/request-body.ts';
@@ -26,6 +27,7 @@ const perUser = new Map(
 /** Settings that can be written, besides admins, with the check of their values. */
 const writable: Readonly<Record<string, (value: string) => boolean>> = {
   'chttpd/enable_cors': isBooleanString,
+  'chttpd_auth/login_days': isLoginDays,
   'couchdb/users_db_security_editable': isBooleanString,
   // Databases have no shards, so their number changes nothing.
   'couch_peruser/q': (value) => /^[1-9]\d*$/.test(value),
@@ -70,6 +72,7 @@ export async function handleWriteConfigKey(exchange: HttpExchange, path: readonl
 async function write({ audit, services }: HttpExchange, key: string, value: string | undefined): Promise<void> {
   if (value !== undefined) check(key, value);
   const [section = '', name = ''] = key.split('/');
+  if (value !== undefined && name === loginDaysSetting.name) await services.cluster?.requireSettingSupport('loginDays');
   await services.settings?.write([{ section, name, value }], audit);
 }
 
@@ -140,6 +143,7 @@ export function buildCouchConfigSections(exchange: HttpExchange): Sections {
     admins: Object.fromEntries(access.admins?.hashes() ?? []),
     [appVersionMinSection]: Object.fromEntries(settings?.sections().get(appVersionMinSection) ?? []),
     chttpd: { enable_cors: String(cors !== undefined), max_http_request_size: String(limits.requestBodyBytesMax) },
+    chttpd_auth: Object.fromEntries(settings?.sections().get('chttpd_auth') ?? []),
     ...(userDatabases && { couch_peruser: userDatabases.section() }),
     couchdb: {
       max_attachment_size: String(limits.attachmentBytesMax),

@@ -47,7 +47,7 @@ export async function handleConsoleAssets(exchange: HttpExchange): Promise<void>
   };
   const cachePolicy = names[0] === 'assets' ? cachePolicies.publicAsset : cachePolicies.unstored;
   // A shared cache must not keep a session together with the file.
-  exchange.renewedCookie = undefined;
+  exchange.loginRenewal = undefined;
   writeResponseHead(exchange, 200, [...Object.entries(headers), cachePolicy].flat());
   const { response, shared } = exchange;
   await shared.responseMemory.end({ response, target: response }, [content]);

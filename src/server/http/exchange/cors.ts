@@ -5,7 +5,7 @@ import type { CorsSettings } from '../../../replication/services/node-services.t
 import type { HttpExchange } from './exchange.ts';
 
 const exposedHeaders =
-  'Content-Type, Content-Length, Accept-Ranges, ETag, Location, Retry-After, X-Couch-Request-ID, Tercet-Missing-Index, Tercet-Subcode';
+  'Content-Type, Content-Length, Accept-Ranges, ETag, Location, Retry-After, X-Couch-Request-ID, Tercet-Login, Tercet-Missing-Index, Tercet-Subcode';
 /** Headers that only a cluster sends. */
 const exposedByCluster =
   'Tercet-Consistency, Tercet-Leader, Tercet-Position, Tercet-Quorum, Tercet-Receipt, Tercet-Trace, Tercet-Write';

@@ -328,8 +328,8 @@ export class HttpExchange extends ClientExchange {
   awaitsContinue: boolean;
   /** Set by the router once the user is known to have the right to the route. Until then only a small body is read. */
   hasRight = false;
-  /** A `Set-Cookie` value for the answer. */
-  renewedCookie: string | undefined;
+  /** Headers for the answer, as alternating names and values. */
+  loginRenewal: readonly string[] | undefined;
   closesConnection: boolean;
   /** Attachments of the body that went to the disk while it arrived. */
   attachmentSpooler: AttachmentSpooler | undefined;

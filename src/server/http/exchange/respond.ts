@@ -61,7 +61,7 @@ export function writeResponseHead(exchange: HttpExchange, status: number, header
   let { status: finalStatus, headers: all } = completeAnswerHead(exchange, status, withCachePolicy(headers));
   const cors = corsResponseHeaders(exchange);
   if (cors !== undefined) all = [...all, ...cors];
-  if (exchange.renewedCookie !== undefined) all = [...all, 'Set-Cookie', exchange.renewedCookie];
+  if (exchange.loginRenewal !== undefined) all = [...all, ...exchange.loginRenewal];
   if (offersSocket(exchange)) all = [...all, callSocketProtocol.offerHeader, exchange.services.node.clusterUuid];
   const requestId = exchange.header('x-couch-request-id');
   if (requestId !== undefined && /^[\w-]{1,36}$/.test(requestId)) all = [...all, 'X-Couch-Request-ID', requestId];

@@ -24,7 +24,8 @@ import { onBehalfOfHeader } from '../../access/on-behalf-of.ts';
 import { isSignUpOpen, metricsReaderRole, userDocumentIdPrefix } from '../../access/user-documents.ts';
 import { documentAccessHooksOf, isReadOnlyUser } from '../../operations/document-access.ts';
 import type { ClientExchange, HttpExchange, ReadWriteIntent } from '../exchange/exchange.ts';
-import { cookiesIfOriginTrusted, isClientUsingTls, proxyPathPrefixOf, requireLoopbackHost } from './browser-guard.ts';
+import { requireLoopbackHost } from './browser-guard.ts';
+import { loginRenewalHeadersOf, sentLoginOf } from './login-headers.ts';
 
 export type ServerAccessLevel =
   /** Credentials are not even read: signing in, signing out. */
@@ -62,7 +63,7 @@ function credentialsOf(exchange: HttpExchange): RequestCredentials {
   const { headers, socket, url } = exchange.request;
   return {
     authorization: headers.authorization,
-    cookie: cookiesIfOriginTrusted(exchange),
+    cookie: sentLoginOf(exchange),
     peerProof: peerProofFromHeaders(headers),
     onBehalfOf: exchange.header(onBehalfOfHeader),
     method: exchange.method,
@@ -76,18 +77,7 @@ export function setRequestPrincipal(exchange: HttpExchange, principal: Principal
   const isOpenPeer = principal.by === 'peer' && exchange.services.node.isOpen === true;
   if (principal.by === 'admin-party' || isOpenPeer) requireLoopbackHost(exchange);
   exchange.principal = principal;
-  if (principal.by !== 'cookie') return;
-  const renewed = exchange.services.access.renewedSessionCookie?.(credentialsOf(exchange));
-  exchange.renewedCookie = renewed && setCookieHeaderFor(exchange, renewed);
-}
-
-/**
- * A `Set-Cookie` value for this client. A cookie set over TLS is `Secure`. Its path is the proxy's prefix, so that two
- * clusters behind one host name do not replace each other's sessions.
- */
-export function setCookieHeaderFor(exchange: HttpExchange, setCookie: string): string {
-  const cookie = setCookie.replace('; Path=/;', `; Path=${proxyPathPrefixOf(exchange) ?? '/'};`);
-  return isClientUsingTls(exchange) ? `${cookie}; Secure` : cookie;
+  if (principal.by === 'cookie') exchange.loginRenewal = loginRenewalHeadersOf(exchange);
 }
 
 /** @throws TercetError `unauthorized`, `forbidden` */
@@ -111,6 +101,11 @@ export function requireDatabaseAccessLevel(
   else if (documentAccessHooksOf(exchange, database) === undefined) {
     requireDatabaseReader(principal, database.security());
   } else if (level === 'list') requireServerAdmin(principal);
+  refuseIfBeingRestored(database);
+}
+
+/** @throws TercetError `service_unavailable` */
+export function refuseIfBeingRestored(database: Database): void {
   if (!isDbLockedByRestore(database.security())) return;
   const reason = 'The database is being restored. If that was interrupted, an admin has to run "tercet restore" again.';
   throw failure('service_unavailable', reason, { retryAfterSeconds: 1 });

@@ -41,6 +41,11 @@ export const auditedRoutes: ReadonlyMap<string, AuditedRoute> = new Map([
   ['POST /{db}/_join', below('security.join')],
   ['PUT /{db}/_title', below('security.title')],
   ['DELETE /_shared', below('security.leave')],
+  [
+    'POST /_reset_code',
+    { describe: ({ requested }) => ({ action: 'user.reset_code', target: String(requested?.name) }) },
+  ],
+  ['POST /_reset_password', below('user.change')],
   ['PUT /_node', { describe: describeSettingChange, isLoggedBelow: true }],
   ['DELETE /_node', { describe: describeSettingChange, isLoggedBelow: true }],
   ['POST /_cluster_setup', below('admin.set')],

@@ -80,7 +80,7 @@ export function warnOfCrossSiteCookie(exchange: HttpExchange): void {
   warnOnce(
     exchange,
     `a page of ${truncate(origin)} signed in at ${host}, and its browser keeps no cookie for another site: ` +
-      'use one host name for both (localhost and 127.0.0.1 are two), or sign in with Basic',
+      'use one host name for both (localhost and 127.0.0.1 are two), or sign in with Basic or a device of 0.6.0',
   );
 }
 

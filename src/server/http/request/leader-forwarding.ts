@@ -66,7 +66,8 @@ export async function forwardUnlessLeader(
  * such a write before it had applied it would still take an old password, and could refuse a new password or a new member.
  */
 function changesAccessHere({ segments: [first, second, third], services }: ClientExchange): boolean {
-  const isOfAccess = first === '_users' || second === '_security' || (first === '_node' && third === '_config');
+  const isOfUsers = first === '_users' || first === '_reset_password';
+  const isOfAccess = isOfUsers || second === '_security' || (first === '_node' && third === '_config');
   return isOfAccess && services.cluster?.hasDocuments() === true;
 }
 
