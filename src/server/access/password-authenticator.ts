@@ -51,21 +51,21 @@ export function createPasswordAuthenticator({ catchUp, clock, find, dummyHash, v
 
   const attempt = async ({ address, name, password }: LoginAttempt, account: LoginAccount | undefined) => {
     // Guesses count for one password. A person who has forgotten it can use the next one at once.
-    const guessed = `${account?.sessionTags[0]} ${name}`;
-    const waitMs = lockout.remainingMs(guessed, address);
+    const lockoutName = `${account?.sessionTags[0]} ${name}`;
+    const waitMs = lockout.remainingMs(lockoutName, address);
     if (waitMs > 0) throw lockedOutError(waitMs);
-    lockout.begin(guessed, address);
+    lockout.begin(lockoutName, address);
     const loginSource = `${address} ${name}`;
     const requester: AuthWorkRequester = knownSources.has(loginSource)
       ? { kind: 'familiar', who: name }
       : { kind: 'stranger', who: address };
     const isRight = await verify(requester, password, account?.hash ?? dummyHash).catch((error: unknown) => {
       // The password was never checked, so this was no wrong guess.
-      lockout.withdraw(guessed, address);
+      lockout.withdraw(lockoutName, address);
       throw error;
     });
     if (!isRight || account === undefined) return false;
-    lockout.forgive(guessed, address);
+    lockout.forgive(lockoutName, address);
     knownSources.set(loginSource, true);
     return true;
   };
