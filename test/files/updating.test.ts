@@ -488,3 +488,46 @@ it('reads each field of a wide row a few times, however many fields it removes',
   expect(editsOfJsonRow(counted(wide()), stored, true).edits).toHaveLength(500);
   expect(reads).toBeLessThan(10 * names.length);
 });
+
+/** As Jira writes it: each list has as many columns as its longest value needs. */
+function withRepeatedColumns(lists: readonly (readonly unknown[])[], idColumn = 'key'): string {
+  const width = Math.max(2, ...lists.map(({ length }) => length));
+  const rows = lists.map((list, at) => [`k${at}`, ...Array.from({ length: width }, (_, item) => list[item])]);
+  return stringify([[idColumn, ...Array(width).fill('labels')], ...rows]);
+}
+
+it('gives documents the lists of repeated columns, however a later file or an export is imported', async () => {
+  const listsOf = (...items: unknown[]) =>
+    fc.array(fc.array(fc.constantFrom(...items), { maxLength: 3 }), { minLength: 3, maxLength: 3 });
+  const [words, numbers] = [listsOf('bug', 'a, "b"\nc', '로그인'), listsOf(1, 25, 300)];
+  const files = fc.oneof(fc.tuple(words, words), fc.tuple(numbers, numbers));
+  const manner = fc.constantFrom<ImportOptions>({ overwrite: true }, update, { update: true, removeMissing: true });
+  await fc.assert(
+    fc.asyncProperty(files, manner, fc.constantFrom('key', '_id'), async ([first, second], options, id) => {
+      const [{ all, post }, copy] = [await database([]), await database([])];
+      const labelsIn = async (read: typeof all) => Object.values(await read()).map(({ labels }) => labels);
+      await imported(post, withRepeatedColumns(first, id), { id });
+      expect(await labelsIn(all)).toEqual(first);
+      expect((await imported(post, withRepeatedColumns(first, id), { id, ...options })).writes).toEqual([]);
+      await imported(post, withRepeatedColumns(second, id), { id, ...options });
+      const expected = second.map((list, at) => (list.length === 0 && options === update ? first[at] : list));
+      expect(await labelsIn(all)).toEqual(expected);
+      await imported(copy.post, await exported(post, { format: 'csv' }), {});
+      expect(await labelsIn(copy.all)).toEqual(expected);
+    }),
+    { numRuns: 12 },
+  );
+});
+
+it.each([
+  ['makes a list of a single value', 'bug', ['bug', 'ui'], ['bug', 'ui'], /one list/],
+  ['keeps the type of its items', ['7', 'bug'], [8, 9, 7], ['8', '9', '7'], /one list/],
+  ['leaves a list with a respelled item', ['007', 'bug'], [7, 'ui'], ['007', 'bug'], /may have respelled/],
+  ['leaves a list whose cells are empty', ['bug'], [], ['bug'], /"labels" stays in 1 document/],
+  ['refuses an item of another type', [1], [1, 'two'], [1], /holds a number, but its cell has "two"/],
+])('an update by repeated columns %s', async (_, labels, cells, expected, said) => {
+  const { all, post } = await database([{ _id: 'k0', key: 'k0', labels }]);
+  const result = await imported(post, withRepeatedColumns([cells]), { id: 'key', ...update });
+  expect((await all()).k0!.labels).toEqual(expected);
+  expect(result.said.join('\n')).toMatch(said);
+});

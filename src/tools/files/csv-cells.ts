@@ -13,6 +13,16 @@ import { parseJsonImportRow } from './json-items.ts';
 export type DecimalSeparator = '.' | ',';
 export type CsvColumnType = 'text' | 'number' | 'boolean' | 'json' | 'ObjectId';
 
+export interface CsvColumn {
+  readonly name: string;
+  /** Of a list: the type of its items. */
+  readonly type: CsvColumnType;
+  /** The header repeats the name, and the filled cells below it are the items of one list. */
+  readonly isList?: boolean;
+}
+
+/** These columns describe a document, and are none of its fields. */
+export const reservedCsvColumnName = /^_(?:id|rev|revisions|deleted|attachments|conflicts)(?:\.|$)|^_+$/;
 const jsonNumber = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[+-]?\d+)?$/i;
 /** An exponent needs its sign, because `12E3` is more often the code of a product. */
 const numbers: Readonly<Record<DecimalSeparator, RegExp>> = {

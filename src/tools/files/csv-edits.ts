@@ -7,6 +7,7 @@
 import { type FieldPathAndValue, formatFieldPath, valueAtFieldPath } from '../../core/document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../../core/document/json/json-values.ts';
 import {
+  type CsvColumn,
   type CsvColumnType,
   csvColumnNameOf,
   type DecimalSeparator,
@@ -15,6 +16,7 @@ import {
   isNumberOrExactNumber,
   missingValueWords,
   parseCsvCell,
+  reservedCsvColumnName,
   textOfEscapedCsvCell,
   unescapeCsvCell,
   valueMatchesCsvCell,
@@ -30,11 +32,13 @@ import {
 } from './rows.ts';
 
 export interface EditedTable {
-  readonly columns: readonly { readonly name: string; readonly type: CsvColumnType }[];
+  readonly columns: readonly CsvColumn[];
   /** Where each column lies in a new document. */
   readonly paths: readonly (readonly string[])[];
   readonly decimal: DecimalSeparator;
   readonly options: ImportFileOptions;
+  /** The filled cells of the row, for each column that is a list. */
+  readonly lists?: ReadonlyMap<string, readonly string[]>;
   /** An empty cell removes its field. */
   readonly removeMissing?: boolean | undefined;
   /** For each column, the types that it has in the documents of the rows so far. */
@@ -43,9 +47,7 @@ export interface EditedTable {
 
 type StoredType = keyof typeof typeNames;
 
-interface Cell {
-  readonly name: string;
-  readonly type: CsvColumnType;
+interface Cell extends CsvColumn {
   readonly path: readonly string[];
   readonly text: string;
   readonly before: unknown;
@@ -58,16 +60,15 @@ type CellResult =
   | { readonly kind: 'same' }
   | { readonly kind: 'edited'; readonly value: unknown }
   | { readonly kind: 'kept'; readonly note: RowEditNote }
-  | { readonly kind: 'mistyped'; readonly expected: StoredType | 'date' };
+  | { readonly kind: 'mistyped'; readonly cell: Cell; readonly expected: StoredType | 'date' };
 
 const typeNames = { text: 'text', number: 'a number', boolean: 'true or false', json: 'JSON' };
 const howToForce = 'To write such a cell, put an apostrophe before it (type two in a spreadsheet).';
 
 export function learnCsvColumnTypes(table: EditedTable, stored: JsonObject): void {
-  for (const { before, name } of cellsOf([], table, stored)) {
-    const type = typeOf(before);
-    if (type !== undefined) table.storedTypes.set(name, (table.storedTypes.get(name) ?? new Set()).add(type));
-  }
+  for (const { before, isList, name } of cellsOf([], table, stored))
+    for (const type of (isList ? [before].flat() : [before]).map(typeOf))
+      if (type !== undefined) table.storedTypes.set(name, (table.storedTypes.get(name) ?? new Set()).add(type));
 }
 
 export function editsOfCsvRow(texts: readonly string[], table: EditedTable, stored: JsonObject): RowEdits {
@@ -78,13 +79,14 @@ export function editsOfCsvRow(texts: readonly string[], table: EditedTable, stor
   const edits: FieldPathAndValue[] = [];
   const notes: RowEditNote[] = [];
   for (const cell of cells) {
-    const result =
-      cell.text.trim() === ''
+    const result = cell.isList
+      ? readList(cell, table, mayHavePoints)
+      : cell.text.trim() === ''
         ? readEmptyCell(cell, nesting, stored, table)
         : readFilledCell(cell, table, mayHavePoints);
     if ('note' in result) notes.push(result.note);
     if (result.kind === 'edited') edits.push([cell.path, result.value]);
-    if (result.kind === 'mistyped') return { edits: [], notes: [], refusal: refusalOf(cell, result.expected) };
+    if (result.kind === 'mistyped') return { edits: [], notes: [], refusal: refusalOf(result.cell, result.expected) };
   }
   // Removals go first, so that an emptied `a` makes place for `a.b`.
   const removals = edits.filter(([, value]) => value === undefined);
@@ -135,9 +137,10 @@ function nestingOf(cells: readonly Cell[]): Nesting {
 function cellsOf(texts: readonly string[], { columns, paths }: EditedTable, stored: JsonObject): Cell[] {
   const leaves = new Map(flattenedFieldPaths(stored).map((path) => [csvColumnNameOf(path, columns), path]));
   const isExport = columns.some(({ name }) => name === '_rev');
-  return columns.flatMap(({ name, type }, at) => {
+  return columns.flatMap((column, at) => {
+    const { name } = column;
     // No field begins with an underscore: `_id` and `_rev` describe the document, and `__v` is stored as `v__`.
-    if (/^_(?:id|rev|revisions|deleted|attachments|conflicts)(?:\.|$)|^_+$/.test(name)) return [];
+    if (reservedCsvColumnName.test(name)) return [];
     const [first = '', ...below] = paths[at]!;
     const given = [withUnderscoresAtEnd(first), ...below];
     const split = name.split(/(?<!\\)\./).map((part) => part.replaceAll('\\.', '.'));
@@ -147,33 +150,42 @@ function cellsOf(texts: readonly string[], { columns, paths }: EditedTable, stor
       valueAtFieldPath(stored, given) === undefined &&
       (isJsonObject(valueAtFieldPath(stored, split.slice(0, 1))) || (isExport && !/\.(?:\s|\.|$)|^\./.test(name)));
     const path = leaves.get(name) ?? (isNested ? split : given);
-    return [{ name, type, path, text: texts[at] ?? '', before: valueAtFieldPath(stored, path) }];
+    return [{ ...column, path, text: texts[at] ?? '', before: valueAtFieldPath(stored, path) }];
   });
 }
 
 /** An export also leaves the cell `a` empty if the document has `a.b`, and the cell `a.0` if `a` is an array. */
 function readEmptyCell(
-  { before, name, path }: Cell,
+  cell: Cell,
   { hasAbove, hasBelow }: Nesting,
   stored: JsonObject,
   { removeMissing }: EditedTable,
 ): CellResult {
+  const { before, name, path } = cell;
   if (before === undefined || before === null || (typeof before === 'string' && before.trim() === ''))
     return { kind: 'same' };
   const isBranch = isJsonObject(before) && Object.keys(before).length > 0;
   const isInArray = path.some((_, at) => Array.isArray(valueAtFieldPath(stored, path.slice(0, at))));
-  if (!isBranch && !isInArray) {
-    if (removeMissing) return { kind: 'edited', value: undefined };
-    // The person may have added the column, and filled it for a few rows without seeing the values of the others.
-    const column = quoteForImportMessage(name);
-    const text = `The cell of ${column} is empty, and ${quoteForImportMessage(formatCsvCell(before, true))} stays.`;
-    const total = (count: number) =>
-      `The field ${column} stays in ${count === 1 ? '1 document whose cell is' : `${count} documents whose cells are`} empty. A dry run lists them.`;
-    return { kind: 'kept', note: { topic: `empty ${name}`, text, total, option: 'removeMissing' } };
-  }
+  if (!isBranch && !isInArray) return removeMissing ? { kind: 'edited', value: undefined } : keptAsEmpty(cell);
   if ((isBranch && hasBelow(path)) || (isInArray && hasAbove(path))) return { kind: 'same' };
   const text = `An empty cell removes no ${isBranch ? 'object' : 'part of an array'}, so ${quoteForImportMessage(name)} stays.`;
   return { kind: 'kept', note: { topic: text, text } };
+}
+
+/** A list is one value. Its items may have moved, so a cell is compared with the item at its position only if it equals none. */
+function readList(cell: Cell, table: EditedTable, mayHavePoints: boolean): CellResult {
+  const texts = table.lists!.get(cell.name)!;
+  const before = [cell.before ?? []].flat();
+  if (texts.length === 0 && before.length === 0) return { kind: 'same' };
+  if (texts.length === 0) return table.removeMissing ? { kind: 'edited', value: [] } : keptAsEmpty(cell);
+  const value: unknown[] = [];
+  for (const [at, text] of texts.entries()) {
+    const item = [before[at], ...before].find((each) => valueMatchesCsvCell(each, text)) ?? before[at];
+    const result = readFilledCell({ ...cell, text, before: item }, table, mayHavePoints);
+    if (result.kind === 'kept' || result.kind === 'mistyped') return result;
+    value.push(result.kind === 'same' ? item : result.value);
+  }
+  return isSameFieldValue(value, cell.before) ? { kind: 'same' } : { kind: 'edited', value };
 }
 
 function readFilledCell(cell: Cell, table: EditedTable, mayHavePoints: boolean): CellResult {
@@ -190,14 +202,24 @@ function readFilledCell(cell: Cell, table: EditedTable, mayHavePoints: boolean):
   if (value !== undefined && isSameFieldValue(value, before)) return { kind: 'same' };
   if (escaped === undefined && mayBeRespelledBySpreadsheet(before, cell.text, decimal)) return keptAsRespelled(cell);
   if (options.text?.includes(name)) return { kind: 'edited', value: read('text') };
-  if (escaped === undefined && isLocalDateOverIsoDate(before, cell.text)) return { kind: 'mistyped', expected: 'date' };
-  return value === undefined ? { kind: 'mistyped', expected: storedType! } : { kind: 'edited', value };
+  if (escaped === undefined && isLocalDateOverIsoDate(before, cell.text))
+    return { kind: 'mistyped', cell, expected: 'date' };
+  return value === undefined ? { kind: 'mistyped', cell, expected: storedType! } : { kind: 'edited', value };
 }
 
 /** Undefined: the documents do not agree on one, or the cell says that it has no value. */
 function storedTypeOfColumn({ name, text }: Cell, { storedTypes }: EditedTable): StoredType | undefined {
   const [type, other] = storedTypes.get(name) ?? [];
   return other !== undefined || missingValueWords.test(text.trim()) ? undefined : type;
+}
+
+/** The person may have added the column, and filled it for a few rows without seeing the values of the others. */
+function keptAsEmpty({ before, name }: Cell): CellResult {
+  const column = quoteForImportMessage(name);
+  const text = `The cell of ${column} is empty, and ${quoteForImportMessage(formatCsvCell(before, true))} stays.`;
+  const total = (count: number) =>
+    `The field ${column} stays in ${count === 1 ? '1 document whose cell is' : `${count} documents whose cells are`} empty. A dry run lists them.`;
+  return { kind: 'kept', note: { topic: `empty ${name}`, text, total, option: 'removeMissing' } };
 }
 
 function keptAsRespelled({ before, name, text }: Cell): CellResult {

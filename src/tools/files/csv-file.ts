@@ -11,6 +11,7 @@ import { stringifyLosslessJson } from '../../core/document/json/lossless-json.ts
 import { peekAsyncIterator, withLineFeeds } from './byte-streams.ts';
 import { buildCsvDocument, type CsvItemPaths, csvItemPathsOf, editsOfCsvRowWithItems } from './csv-arrays.ts';
 import {
+  type CsvColumn,
   type CsvColumnType,
   csvColumnNameOf,
   type DecimalSeparator,
@@ -20,6 +21,7 @@ import {
   missingValueWords,
   objectIdCell,
   parseCsvCell,
+  reservedCsvColumnName,
   unescapeCsvCell,
   valueMatchesCsvCell,
 } from './csv-cells.ts';
@@ -43,7 +45,7 @@ export interface CsvLayout {
   readonly decimal: DecimalSeparator;
   /** The line of the header; undefined when the options name the columns of a file without one. */
   readonly header: number | undefined;
-  readonly columns: readonly { readonly name: string; readonly type: CsvColumnType }[];
+  readonly columns: readonly CsvColumn[];
 }
 
 const delimiters = [',', ';', '\t', '|'];
@@ -72,12 +74,13 @@ export async function readCsvFile(
   const body = records.filter((record) => isOfBody(record, header));
   const isNamed = header === undefined || options.header !== undefined;
   const headerNote = isNamed ? undefined : checkCsvHeader(header, body, options);
-  const names = namesOf(header, body, options);
-  const wellFormed = body.filter(({ cells }) => fits(cells, names.length, options));
+  const placesByName = columnPlacesOf(header, body, options);
+  const [names, places] = [[...placesByName.keys()], [...placesByName.values()]];
+  const width = places.flat().length;
+  const wellFormed = body.filter(({ cells }) => fits(cells, width, options));
+  const sampleOf = (at: number) => wellFormed.flatMap((record) => filledCellsOf(record, places[at]!));
   const isText = (name: string) => name === '_id' || name === options.id || options.text?.includes(name);
-  const cells = names.map((name, at) =>
-    isText(name) ? [] : wellFormed.map((record) => record.cells[at] ?? '').filter(hasContent),
-  );
+  const cells = names.map((name, at) => (isText(name) ? [] : sampleOf(at)));
   const unsampled = new Set(
     names.filter((name, at) => !isText(name) && cells[at]!.every((cell) => missingValueWords.test(cell.trim()))),
   );
@@ -90,10 +93,11 @@ export async function readCsvFile(
   const groups = names.map((name, at) => (itemPaths.has(paths[at]!) ? name.replace(/\[\d+\]/g, '[]') : name));
   const types = typesOf(cells, groups, decimal);
   const hasObjectIds = (name: string, at: number) =>
-    !isExport && !options.text?.includes(name) && wellFormed.some((row) => objectIdCell.test(row.cells[at] ?? ''));
+    !isExport && !options.text?.includes(name) && sampleOf(at).some((cell) => objectIdCell.test(cell));
   const columns = names.map((name, at) => ({
     name,
     type: hasObjectIds(name, at) ? ('ObjectId' as const) : types[at]!,
+    ...(places[at]!.length > 1 && { isList: true }),
   }));
   const layout = { delimiter: dialect.delimiter, decimal, header: header?.line, columns };
   const above = records.filter(({ line }) => line < (header?.line ?? 0) && options.header === undefined);
@@ -105,7 +109,7 @@ export async function readCsvFile(
         'header',
       );
     else if (headerNote !== undefined) yield headerNote;
-    const valuesOf = recordReader(layout, { itemPaths, paths, unsampled }, options, knownDecimal);
+    const valuesOf = recordReader(layout, { itemPaths, paths, places, unsampled }, options, knownDecimal);
     for await (const read of all) {
       if (read.kind !== 'record') yield read;
       else if (read.line >= firstLine && isOfBody(read, header)) yield* valuesOf(read);
@@ -115,6 +119,8 @@ export async function readCsvFile(
 }
 
 interface ColumnFindings {
+  /** For each column, the positions of its cells in a record. Only a list has several. */
+  readonly places: readonly (readonly number[])[];
   readonly paths: readonly (readonly string[])[];
   readonly itemPaths: CsvItemPaths;
   /** The columns that are text only because the sample has no value for them. */
@@ -129,31 +135,36 @@ function recordReader(
   knownDecimal: DecimalSeparator | undefined,
 ) {
   const { columns, decimal, delimiter } = layout;
-  const { itemPaths, paths, unsampled } = findings;
+  const { itemPaths, paths, places, unsampled } = findings;
+  const width = places.flat().length;
   const itemColumn = columns.find((_, at) => itemPaths.has(paths[at]!))?.name;
   const warnings = new CsvWarnings({ columns, decimal, idColumn: options.id ?? '_id', itemColumn, unsampled });
   const rowOf = rowBuilder(layout, findings, options);
   return function* (record: CsvRecord): Generator<RawImportRowOrDiagnostic> {
-    const { cells } = record;
-    if (!fits(cells, columns.length, options)) return yield wrongWidth(record, columns.length);
+    const { cells, line } = record;
+    if (!fits(cells, width, options)) return yield wrongWidth(record, width);
     yield* warnings.ofRow(record);
-    const fields: FieldPathAndValue[] = [];
-    const texts = new Map<readonly string[], string>();
-    for (const [at, { name, type }] of columns.entries()) {
-      const cell = cells[at] ?? '';
-      if (!hasContent(cell)) continue;
-      const value = parseCsvCell(cell, type, decimal);
-      fields.push([paths[at]!, value ?? unescapeCsvCell(cell)]);
-      if (type === 'ObjectId') texts.set(paths[at]!, unescapeCsvCell(cell));
-      if (isNumberOrExactNumber(value)) {
-        if (/[.,]/.test(cell)) knownDecimal ??= decimalOf([[cell]], [name], delimiter);
-        const lostZero = warnings.ofLostZero(record, at);
-        if (lostZero !== undefined) yield lostZero;
+    const parsed: ParsedRecord = { line, cells: [], fields: [], texts: new Map(), lists: new Map() };
+    for (const [at, { isList, name, type }] of columns.entries()) {
+      const filled = filledCellsOf(record, places[at]!);
+      const values: unknown[] = [];
+      for (const cell of filled) {
+        const value = parseCsvCell(cell, type, decimal);
+        values.push(value ?? unescapeCsvCell(cell));
+        if (type === 'ObjectId') parsed.texts.set(paths[at]!, unescapeCsvCell(cell));
+        if (isNumberOrExactNumber(value)) {
+          if (/[.,]/.test(cell)) knownDecimal ??= decimalOf([[cell]], [name], delimiter);
+          const lostZero = warnings.ofLostZero(cell, line, at);
+          if (lostZero !== undefined) yield lostZero;
+        }
+        const surprise = warnings.ofType(cell, line, at, value);
+        if (surprise !== undefined) yield surprise;
       }
-      const surprise = warnings.ofType(record, at, value);
-      if (surprise !== undefined) yield surprise;
+      if (isList) parsed.lists.set(name, filled);
+      if (isList || values.length > 0) parsed.fields.push([paths[at]!, isList ? values : values[0]]);
+      parsed.cells.push(isList ? stringifyLosslessJson(values) : (cells[places[at]![0]!] ?? ''));
     }
-    yield rowOf(record, fields, texts);
+    yield rowOf(parsed);
   };
 }
 
@@ -162,7 +173,19 @@ function wrongWidth({ cells, line }: CsvRecord, width: number): ImportRowDiagnos
   return rejectedImportRow(line, text, cells.length < width ? 'shortRows' : undefined);
 }
 
-/** A row says what it means as a new document, and over a stored one. `texts` has the whole cells of the `ObjectId` columns. */
+/** A record, read by the types of its columns. */
+interface ParsedRecord {
+  readonly line: number;
+  /** One for each column. A list has the JSON that an export would write. */
+  readonly cells: string[];
+  readonly fields: FieldPathAndValue[];
+  /** The whole cells of the `ObjectId` columns. */
+  readonly texts: Map<readonly string[], string>;
+  /** The filled cells of the lists, by the names of their columns. */
+  readonly lists: Map<string, readonly string[]>;
+}
+
+/** A row says what it means as a new document, and over a stored one. */
 function rowBuilder(layout: CsvLayout, { itemPaths, paths }: ColumnFindings, options: ImportFileOptions) {
   const { columns, decimal } = layout;
   // An export has the ids, and points in its numbers. Other files must be able to correct the types of an earlier import.
@@ -175,19 +198,19 @@ function rowBuilder(layout: CsvLayout, { itemPaths, paths }: ColumnFindings, opt
     itemPaths,
   );
   const revisionAt = columns.findIndex(({ name }) => name === '_rev');
-  return (
-    { cells, line }: CsvRecord,
-    fields: readonly FieldPathAndValue[],
-    texts: ReadonlyMap<readonly string[], string>,
-  ): RawImportRow => {
+  const ownValueOf = (cell: string) => {
+    const text = withLineFeeds(cell);
+    return parseCsvCell(text, inferCsvColumnType([text], decimal), decimal);
+  };
+  const listNames = new Map(columns.flatMap(({ isList, name }, at) => (isList ? [[paths[at]!, name]] : [])));
+  return ({ cells, fields, line, lists, texts }: ParsedRecord): RawImportRow => {
     // Another run may give a column another type, because of an option or a corrected row. The row must keep its id then.
     // So that stored ids stay valid, it also has the names of the columns, the whole `ObjectId(…)`, and line feeds.
     const identity = () =>
       buildDocumentFromFieldPaths(
         fields.map(([path, one]) => {
-          if (typeof one !== 'string') return [path, one];
-          const text = withLineFeeds(texts.get(path) ?? one);
-          return [path, parseCsvCell(text, inferCsvColumnType([text], decimal), decimal)];
+          if (listNames.has(path)) return [path, lists.get(listNames.get(path)!)!.map(ownValueOf)];
+          return [path, typeof one === 'string' ? ownValueOf(texts.get(path) ?? one) : one];
         }),
       );
     // Releases up to 0.4.0 have stored `a.b` beside the column `a` as one name. A document that has it keeps it.
@@ -209,7 +232,7 @@ function rowBuilder(layout: CsvLayout, { itemPaths, paths }: ColumnFindings, opt
     const editsTo = (stored: JsonObject, removeMissing?: boolean) =>
       editsOfCsvRowWithItems(
         { cells, row: value, stored },
-        { ...table, paths: pathsOver(stored), removeMissing },
+        { ...table, paths: pathsOver(stored), lists, removeMissing },
         itemPaths,
       );
     const revision = revisionAt < 0 ? undefined : unescapeCsvCell(cells[revisionAt] ?? '').trim();
@@ -235,14 +258,15 @@ function* fieldsOverStored(
       .filter((path) => !path.some((_, at) => filled.has(formatFieldPath(path.slice(0, at)))))
       .map((path) => [csvColumnNameOf(path, columns), path]),
   );
-  for (const [at, { name, type }] of columns.entries()) {
+  for (const [at, { isList, name, type }] of columns.entries()) {
     const cell = cells[at] ?? '';
     const leaf = leaves.get(name);
     const before = leaf && valueAtFieldPath(stored, leaf);
     const path = leaf ?? paths[at]!;
     // A stored `null` makes place for the fields below it.
     if (leaf && !filled.has(name) && parentsOfFilled.has(name)) continue;
-    if (filled.has(name) && options.text?.includes(name)) yield [path, unescapeCsvCell(cell)];
+    if (isList) yield [path, parseCsvCell(cell, 'json', decimal)];
+    else if (filled.has(name) && options.text?.includes(name)) yield [path, unescapeCsvCell(cell)];
     else if (leaf && valueMatchesCsvCell(before, cell)) yield [path, before];
     else if (filled.has(name))
       yield [
@@ -340,11 +364,12 @@ function headerOf(records: readonly CsvRecord[], { columns, header }: ImportFile
   return found;
 }
 
-function namesOf(
+/** The positions of the cells with each name. Jira writes a list as several columns of one name. */
+function columnPlacesOf(
   header: CsvRecord | undefined,
   body: readonly CsvRecord[],
   options: ImportFileOptions,
-): readonly string[] {
+): ReadonlyMap<string, readonly number[]> {
   const exact = header?.cells.map((cell) => unescapeCsvCell(withLineFeeds(cell))) ?? [];
   // The spaces around a name count only where they tell two columns apart.
   const counts = new Map<string, number>();
@@ -354,19 +379,25 @@ function namesOf(
   // Spreadsheets add delimiters for columns that were once used.
   const isUsed = (name: string, at: number) => name !== '' || body.some(({ cells }) => hasContent(cells[at] ?? ''));
   const names = given.slice(0, given.findLastIndex(isUsed) + 1).map((name, at) => name || `column${at + 1}`);
-  const seen = new Set<string>();
-  const twice = names.find((name) => seen.size === seen.add(name).size);
-  if (twice !== undefined)
-    throw new ImportExportError(`Two columns have the name ${quoteForImportMessage(twice)}.`, 'columns');
+  const places = new Map<string, number[]>();
+  for (const [at, name] of names.entries()) (places.get(name) ?? places.set(name, []).get(name)!).push(at);
+  for (const [name, all] of places) {
+    if (all.length === 1) continue;
+    const twice = `Two columns have the name ${quoteForImportMessage(name)}`;
+    if (name === options.id) throw new ImportExportError(`${twice}, and a list is no id.`, 'columns');
+    // An export repeats no name, so a person has copied a column there. A column without a name belongs to no list.
+    if (places.has('_rev') || reservedCsvColumnName.test(name) || all.some((at) => given[at] === ''))
+      throw new ImportExportError(`${twice}.`, 'columns');
+  }
   for (const option of ['id', 'text'] as const) {
-    const unknown = [options[option] ?? []].flat().find((name) => !seen.has(name));
+    const unknown = [options[option] ?? []].flat().find((name) => !places.has(name));
     if (unknown !== undefined)
       throw new ImportExportError(
-        `No column has the name ${quoteForImportMessage(unknown)}: there are ${names.map(quoteForImportMessage).join(', ')}.`,
+        `No column has the name ${quoteForImportMessage(unknown)}: there are ${[...places.keys()].map(quoteForImportMessage).join(', ')}.`,
         option,
       );
   }
-  return names;
+  return places;
 }
 
 /** `1,5` and `1.5` tell the decimal separator. `1,500` does not. Undefined: no cell depends on it. @throws ImportExportError */
@@ -411,6 +442,10 @@ function isOfBody({ cells, line }: CsvRecord, header: CsvRecord | undefined): bo
 
 function fits(cells: readonly string[], width: number, { shortRows }: ImportFileOptions): boolean {
   return cells.length < width ? shortRows === true : !cells.slice(width).some(hasContent);
+}
+
+function filledCellsOf({ cells }: CsvRecord, places: readonly number[]): string[] {
+  return places.map((at) => cells[at] ?? '').filter(hasContent);
 }
 
 function isRecord(read: CsvRecord | ImportRowDiagnostic): read is CsvRecord {

@@ -1,7 +1,7 @@
 /** Warns where an import may read a CSV file otherwise than its author meant, for csv-file.ts. No warning repeats in later rows. */
 
 import {
-  type CsvColumnType,
+  type CsvColumn,
   createCsvVersionNumberDetector,
   type DecimalSeparator,
   inferCsvColumnType,
@@ -13,7 +13,7 @@ import { type ImportRowDiagnostic, importRowWarning, quoteForImportMessage } fro
 const sumLabel = /^\s*(?:(?:grand |sub)?total|sum|합계|총계|소계):?\s*$/i;
 
 interface Table {
-  readonly columns: readonly { readonly name: string; readonly type: CsvColumnType }[];
+  readonly columns: readonly CsvColumn[];
   readonly decimal: DecimalSeparator;
   readonly idColumn: string;
   /** The first column that is an item of an array. */
@@ -26,7 +26,7 @@ export class CsvWarnings {
   readonly #table: Table;
   readonly #lostZeros: readonly ((cell: string) => string | undefined)[];
   /** A number stands for the type of the column at that position. */
-  readonly #warned = new Set<'sum' | 'arrays' | number>();
+  readonly #warned = new Set<'sum' | 'arrays' | 'lists' | number>();
 
   constructor(table: Table) {
     this.#table = table;
@@ -34,7 +34,13 @@ export class CsvWarnings {
   }
 
   *ofRow({ cells, line }: CsvRecord): Generator<ImportRowDiagnostic> {
-    const { itemColumn } = this.#table;
+    const { columns, itemColumn } = this.#table;
+    if (!this.#warned.has('lists')) {
+      this.#warned.add('lists');
+      const names = columns.filter(({ isList }) => isList).map(({ name }) => quoteForImportMessage(name));
+      const text = `Columns with the same name become one list, without their empty cells: ${names.join(', ')}.`;
+      if (names.length > 0) yield importRowWarning(line, text);
+    }
     if (!this.#warned.has('sum') && sumLabel.test(cells[0]!)) {
       this.#warned.add('sum');
       yield importRowWarning(line, 'The row may be a sum of other rows. It becomes a document too.');
@@ -47,8 +53,8 @@ export class CsvWarnings {
   }
 
   /** For a cell that becomes a number. */
-  ofLostZero({ cells, line }: CsvRecord, at: number): ImportRowDiagnostic | undefined {
-    const padded = this.#lostZeros[at]!(cells[at]!);
+  ofLostZero(cell: string, line: number, at: number): ImportRowDiagnostic | undefined {
+    const padded = this.#lostZeros[at]!(cell);
     if (padded === undefined) return undefined;
     const { name } = this.#table.columns[at]!;
     const text = `The column ${quoteForImportMessage(name)} becomes numbers, so ${quoteForImportMessage(padded)} loses the zero at its end.`;
@@ -56,9 +62,9 @@ export class CsvWarnings {
   }
 
   /** For a filled cell. @param value undefined: the cell does not have the type of its column */
-  ofType(record: CsvRecord, at: number, value: unknown): ImportRowDiagnostic | undefined {
+  ofType(cell: string, line: number, at: number, value: unknown): ImportRowDiagnostic | undefined {
     if (this.#warned.has(at)) return undefined;
-    const warning = typeWarningOf(this.#table, record, at, value);
+    const warning = typeWarningOf(this.#table, cell, line, at, value);
     if (warning !== undefined) this.#warned.add(at);
     return warning;
   }
@@ -66,12 +72,12 @@ export class CsvWarnings {
 
 function typeWarningOf(
   { columns, decimal, idColumn, unsampled }: Table,
-  { cells, line }: CsvRecord,
+  cell: string,
+  line: number,
   at: number,
   value: unknown,
 ): ImportRowDiagnostic | undefined {
   const { name, type } = columns[at]!;
-  const cell = cells[at]!;
   if (type === 'ObjectId' && name === idColumn && objectIdCell.test(cell)) {
     const text = `Ids such as ${quoteForImportMessage(cell)} become their digits, so they match no stored id that has the whole text.`;
     return { ...importRowWarning(line, text, 'text'), suggested: name };

@@ -46,7 +46,9 @@ export function missingDatabaseError(name: string): ImportExportError {
 }
 
 export function formatImportFileLayout({ format, layout }: OpenedImportFile): string {
-  const columns = layout?.columns.map(({ name, type }) => `${name} (${type})`).join(', ');
+  const columns = layout?.columns
+    .map(({ isList, name, type }) => `${name} (${isList ? 'list of ' : ''}${type})`)
+    .join(', ');
   return `Reading ${formatNames[format]}${columns === undefined ? '' : ` with the columns ${columns}`}.`;
 }
 
