@@ -27,6 +27,12 @@ describe('a number', () => {
     expect(stringifyLosslessJson(read(`{"é":"漢","a":[${number}]}`))).toBe(`{"é":"漢","a":[${number}]}`);
   });
 
+  it('does not change how the values beside it are written', () => {
+    const others = { list: [Array(1), undefined, () => 1], boxed: Object('a'), none: { toJSON() {} } };
+    const text = stringifyLosslessJson([read('12345678901234567890'), others]);
+    expect(text).toBe(`[12345678901234567890,${JSON.stringify(others)}]`);
+  });
+
   // Revision ids cover these texts, so they must stay the same in every release.
   it.each([
     ['1.0', '1'],

@@ -59,7 +59,7 @@ function isReordered(value: unknown, field: string): boolean {
 
 /** Like JSON.stringify, for values of {@link parseLosslessJson}. */
 export function stringifyLosslessJson(value: unknown): string {
-  return hasExactInside(value) ? stringifyExact(value) : JSON.stringify(value);
+  return hasExactInside(value) ? stringifyExact(value)! : JSON.stringify(value);
 }
 
 /**
@@ -134,11 +134,16 @@ function hasExactInside(value: unknown): boolean {
   return Object.values(value).some(hasExactInside);
 }
 
-function stringifyExact(value: unknown): string {
+/** Undefined for a value that `JSON.stringify` leaves out, such as a function. */
+function stringifyExact(value: unknown): string | undefined {
   if (value instanceof ExactNumber) return value.text;
-  if (Array.isArray(value)) return `[${value.map((item) => stringifyExact(item ?? null)).join(',')}]`;
   if (typeof value !== 'object' || value === null) return JSON.stringify(value);
   if ('toJSON' in value && typeof value.toJSON === 'function') return stringifyExact(value.toJSON());
-  const fields = Object.entries(value).filter(([, field]) => field !== undefined && typeof field !== 'function');
-  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${stringifyExact(field)}`).join(',')}}`;
+  if (Array.isArray(value)) return `[${Array.from(value, (item) => stringifyExact(item) ?? 'null').join(',')}]`;
+  if (value instanceof String || value instanceof Number || value instanceof Boolean) return JSON.stringify(value);
+  const fields = Object.entries(value).flatMap(([name, field]) => {
+    const text = stringifyExact(field);
+    return text === undefined ? [] : `${JSON.stringify(name)}:${text}`;
+  });
+  return `{${fields.join(',')}}`;
 }
