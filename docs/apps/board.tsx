@@ -13,7 +13,7 @@ import './board.css';
 type Cards = readonly Doc<Card>[];
 type Undo = { name: string; run: () => Promise<unknown> };
 
-const tercet = openDevice('http://127.0.0.1:5984', { app });
+const tercet = openDevice('http://127.0.0.1:5984', { app, strictJson: true });
 const columns = ['To do', 'Doing', 'Done'];
 
 /** Runs an action of the person, and shows why it has failed. */

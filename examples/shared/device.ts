@@ -4,7 +4,11 @@ import './needs-storage.ts';
 import { openDevice } from 'tercet/device';
 import app from '../tercet.config.ts';
 
-export const tercet = openDevice(findNodes, { app, author: () => localStorage.getItem('name') ?? undefined });
+export const tercet = openDevice(findNodes, {
+  app,
+  strictJson: true,
+  author: () => localStorage.getItem('name') ?? undefined,
+});
 
 /** Who is signed in. The page starts again for another person, so nothing of the last one stays on the screen. */
 export const { user } = tercet;

@@ -66,6 +66,17 @@ it.each(['React 19', 'a React without useSyncExternalStore'])(
   },
 );
 
+it('tells a selector with undefined from one with the same JSON', async () => {
+  const { page } = await scene({ _id: 'a', n: 1 });
+  await page.evaluate(`remote = page.client(urls, { strictJson: true }).database(name);
+    show = (selector) => page.probe({ rows: (hooks) => ({ ...hooks.useLive(remote, { selector }) }) })`);
+  for (const selector of ['{}', '{ n: undefined }', '{}']) {
+    await page.evaluate(`show(${selector})`);
+    const result = 'page.latest.rows.error?.reason ?? String(page.latest.rows.documents?.length)';
+    await shown(page, result).toMatch(selector === '{}' ? /^1$/ : /^selector.n: JSON drops undefined/);
+  }
+});
+
 it.each(['db()', 'remote'])('keeps rows, and follows a document and its attachment, with %s', async (source) => {
   const { page, rows } = await scene({ _id: 'a', n: 1 }, { _id: 'b', n: 2 });
   await page.evaluate(`remote = page.client(urls).database(name);

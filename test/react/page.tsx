@@ -47,7 +47,8 @@ export function signIn(person: string): Promise<void> {
   return device.signIn();
 }
 
-export const client = (urls: readonly string[]) => connect(urls, { token: () => tokenFor(subject) });
+export const client = (urls: readonly string[], options = {}) =>
+  connect(urls, { ...options, token: () => tokenFor(subject) });
 
 const counted = new WeakSet();
 

@@ -37,7 +37,7 @@ function openReplica(world: World, random: SeededRandom, person: Person, databas
   // A fork takes no number from the step, so the choice changes nothing else in the run of a seed.
   const file = random.fork(`storage of ${person}`).chance(0.3) ? new sqlite.Database() : undefined;
   const storage = file ? sqliteStorage(file) : memoryStorage();
-  const options = { credentials: credentialsOf(person), fetch: traffic.fetch, storage };
+  const options = { credentials: credentialsOf(person), fetch: traffic.fetch, storage, strictJson: true };
   const addresses = world.cluster.balancers(random);
   const device = openDevice(addresses, options);
   const replica = device.database(database.name, part && { selector: part.selector });

@@ -34,7 +34,12 @@ export function clientOf(
   const { urls } = world.cluster;
   const known = random.sample(urls, random.chance(0.6) ? 1 : urls.length);
   const send = world.fetchOf(person);
-  const options = { credentials: credentialsOf(person), fetch: disturb?.(send) ?? send, strict: true };
+  const options = {
+    credentials: credentialsOf(person),
+    fetch: disturb?.(send) ?? send,
+    strict: true,
+    strictJson: true,
+  };
   const tercet = connect(known, { ...options, deadlineMs: 10_000 });
   if (world.seed >= firstSeedWithSockets && !disturb)
     world.keep('sockets', () => new ClientSockets(world)).offerTo(tercet);

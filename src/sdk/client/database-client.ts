@@ -26,7 +26,7 @@ import { runClientTransaction } from './documents/transaction.ts';
 import { bulkBodyOf, requestPartsOf, type UpgradeClaim } from './documents/upgrade-claims.ts';
 import { generateAscendingId } from './ids/random-ids.ts';
 import { idAndRevisionOf } from './input/id-and-revision.ts';
-import { checkDocumentIsJson } from './input/json-checks.ts';
+import { checkDocumentIsJson, checkPatchIsJson, checkSpreadIsJson } from './input/json-checks.ts';
 import { checkCallOptions, writeCallOptionNames } from './input/options.ts';
 import { validateDocumentBySchema, validatePatchBySchema } from './input/schema.ts';
 import type { DatabaseChangeWatcher } from './live/database-change-watcher.ts';
@@ -280,6 +280,7 @@ export class DatabaseClient<Body extends object> {
     type Edited = Body & Pick<Doc<object>, '_id' | '_attachments'> & { readonly _rev: Rev | undefined };
     const changed = async (now: Doc<Body> | undefined): Promise<Edited | undefined> => {
       const next = await awaitWithDeadline(Promise.resolve(change(now)), left());
+      checkSpreadIsJson(next, calls.options);
       const kept = now?._attachments && { _attachments: now._attachments };
       return next === undefined ? undefined : { ...kept, ...next, _id: id, _rev: now?._rev };
     };
@@ -325,7 +326,7 @@ export class DatabaseClient<Body extends object> {
    */
   async patch(id: Id, patch: Patch<Body>, options: WriteOptions = {}): Promise<Written> {
     checkCallOptions(options, writeCallOptionNames);
-    checkDocumentIsJson(patch);
+    checkPatchIsJson(patch, this.#target.calls.options);
     if (!isJsonObject(patch)) throw invalidCallError('A patch is an object with `set`, `unset` or `increment`.');
     const { calls, database, patches, upgrader } = this.#target;
     const { increment, set, unset } = patch as JsonObject;
@@ -601,7 +602,7 @@ export class DatabaseClient<Body extends object> {
   /** The JSON of a document as it is now. @throws SchemaError */
   async #toCheckedJson(document: object): Promise<string> {
     const { calls } = this.#target;
-    checkDocumentIsJson(document);
+    checkDocumentIsJson(document, calls.options);
     const text = calls.stringify(document) ?? 'null';
     if (this.#schema) await validateDocumentBySchema(this.#schema, calls.parse(text));
     return text;

@@ -2,6 +2,7 @@
 
 import { useEffect, useState } from 'react';
 import type { Call, Database, Doc, Query, SharedDatabase, TercetClient } from '../client/client.ts';
+import { jsonLossesOf } from '../client/input/json-losses.ts';
 import type { DocumentTypeNarrowedByQuery, TypeCheckedQuery } from '../client/types/selector-types.ts';
 import { type DataSource, scopeOf } from './data-source.ts';
 
@@ -34,7 +35,9 @@ export function useLive<Body extends object, const Asked = unknown>(
   options?: { readonly keep?: boolean | undefined },
 ): Live<DocumentTypeNarrowedByQuery<Body, Asked>> {
   const follow = (call: Call) => database.live(query as Query<Body>, { ...call, includeLoading: true });
-  return useLatest('documents', database, query, follow, options?.keep);
+  // `{ owner: undefined }` has the JSON of `{}`, but `live` warns of it or refuses it.
+  const losses = jsonLossesOf({ selector: (query as Query<Body> | undefined)?.selector }, 'selector');
+  return useLatest('documents', database, [query, losses], follow, options?.keep);
 }
 
 /**

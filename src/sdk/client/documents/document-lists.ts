@@ -2,7 +2,7 @@
 
 import type { LiveQueryStart } from '../../../core/sync/change-batches.ts';
 import { RequestError } from '../client-errors.ts';
-import { checkSelectorIsJson } from '../input/json-checks.ts';
+import { checkArgumentsAreJson, checkSelectorIsJson } from '../input/json-checks.ts';
 import { checkCallOptions, listCallOptionNames, refuseMisplacedOptions } from '../input/options.ts';
 import type { ClientCallExecutor, ClientLibraryRequest } from '../requests/client-call-executor.ts';
 import { readResponseLines } from '../requests/response-lines.ts';
@@ -78,6 +78,7 @@ async function* listedRows<Body>(
   { calls, database }: DatabaseNameAndCallExecutor,
   { deadlineMs, endKey, inclusiveEnd, signal, startKey, ...rest }: ListOptions,
 ) {
+  checkArgumentsAreJson({ startKey, endKey }, calls.options);
   const query = {
     startkey: JSON.stringify(startKey),
     endkey: JSON.stringify(endKey),
@@ -109,6 +110,8 @@ export function fetchQueryPage<Body>(
   request: ClientLibraryRequest,
 ): Promise<{ docs: Doc<Body>[]; bookmark: string; live?: LiveQueryStart }> {
   refuseMisplacedOptions(query, `selector sort limit after ${couchQueryFields}`);
+  checkSelectorIsJson(query.selector, calls.options);
+  checkArgumentsAreJson({ limit: query.limit }, calls.options);
   upgrader?.checkQuery(query as Query<object>);
   const from = query.after !== undefined && { bookmark: query.after, skip: undefined };
   const body = { selector: {}, ...query, after: undefined, ...from };
@@ -129,14 +132,14 @@ export function findRemoteDocuments<Body>(
       query: { consistency, if_strategy: consistency === 'linearizable' ? 'single-leader' : undefined },
       mayBeOld: consistency === 'eventual',
     };
-    checkSelectorIsJson(query.selector);
     const { bookmark, docs } = await fetchQueryPage(target, { ...query, limit, after }, call);
     const upgrader = 'fields' in query && query.fields ? undefined : target.upgrader;
     const documents = docs.map((doc) => upgrader?.upgrade(doc) ?? doc);
     return { documents, next: docs.length < limit ? undefined : bookmark };
   }
   return {
-    page: () => page(query.limit ?? pageDocuments, query.after),
+    // JSON has no Infinity, and a node takes null as its default limit.
+    page: () => page(Math.min(query.limit ?? pageDocuments, Number.MAX_SAFE_INTEGER), query.after),
     async *[Symbol.asyncIterator]() {
       let { after, limit = Infinity } = query;
       do {

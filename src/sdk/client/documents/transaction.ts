@@ -6,6 +6,7 @@
 import { ConflictError, invalidCallError, NoAnswerError } from '../client-errors.ts';
 import { generateAscendingId } from '../ids/random-ids.ts';
 import { idAndRevisionOf } from '../input/id-and-revision.ts';
+import { checkArgumentsAreJson, checkSpreadIsJson } from '../input/json-checks.ts';
 import { documentUrlPath } from '../requests/url-paths.ts';
 import { awaitWithDeadline, nextTask } from '../requests/waiting.ts';
 import type { Doc, Transaction, WriteOptions, Written } from '../types/client-types.ts';
@@ -83,8 +84,10 @@ async function attempt<Body, Result>(run: TransactionRun<Body, Result>): Promise
   const stored = await Promise.all((await upgrader?.storedWritesOf(texts, left)) ?? []);
   if (upgrader) docs = stored.map(({ text }) => calls.parse(text));
   const claims = requestPartsOf(stored.map(({ claim }) => claim));
-  if (outcome.status === 'fulfilled' && lookup)
+  if (outcome.status === 'fulfilled' && lookup) {
+    checkArgumentsAreJson({ result: outcome.value }, calls.options);
     docs.push(buildReceipt(run, lookup.id, { namedIds, result: outcome.value }));
+  }
   const body = { reads: Object.fromEntries(reads), docs, ...claims.body };
   const request = { ...left(), database, path: '/_transact', body };
   let written: readonly Written[] = [];
@@ -124,7 +127,7 @@ function endAsRepeat<Result>(
 }
 
 /** Runs `work` once. There are no edits if it fails, or if it returns while a part of it still runs. */
-async function runWork<Body, Result>({ checked, get, work }: TransactionRun<Body, Result>) {
+async function runWork<Body, Result>({ calls, checked, get, work }: TransactionRun<Body, Result>) {
   const fetched = new Map<string, ReturnType<typeof get>>();
   const reads = new Map<string, string | null>();
   const edits = new Map<string, Edit>();
@@ -140,6 +143,7 @@ async function runWork<Body, Result>({ checked, get, work }: TransactionRun<Body
     uses++;
     if (isClosed) throw invalidCallError('The transaction is over, and lacks this write: an `await` is missing.');
     documentUrlPath(edit._id);
+    checkSpreadIsJson(edit, calls.options);
     edits.set(edit._id, { ...edit });
     return edit._id;
   };
@@ -153,7 +157,10 @@ async function runWork<Body, Result>({ checked, get, work }: TransactionRun<Body
   }
   const transaction: Transaction<Body> = {
     put,
-    add: (document) => put({ _id: generateAscendingId(), ...document }),
+    add(document) {
+      checkSpreadIsJson(document, calls.options);
+      return put({ _id: generateAscendingId(), ...document });
+    },
     remove: (document) => put({ ...idAndRevisionOf(document), _deleted: true }),
     get(id) {
       uses++;

@@ -1,51 +1,71 @@
 /**
- * Refuses values that `JSON.stringify` would lose without a word, in the documents and selectors of the client and the device:
- * a Set or a Blob becomes `{}`, and NaN becomes null.
+ * Tells a program of each value that would change its meaning as JSON (json-losses.ts), in the calls of the client and the device.
  *
- * Values with `toJSON` and instances of a program's classes count as their JSON. Undefined fields and functions are no data,
- * and are left out.
+ * A total loss in a document or selector is always an error. Released programs may rely on any other loss, such as `undefined` for an
+ * optional filter. So that is a warning, and an error only with the option `strictJson`.
  */
 
-import { ExactNumber } from '../../../core/document/json/exact-number.ts';
 import { invalidCallError, SchemaError } from '../client-errors.ts';
+import type { ClientOptions } from '../types/client-types.ts';
+import { type JsonLoss, jsonLossesOf, spreadLossOf } from './json-losses.ts';
 
-type Issue = { readonly message: string; readonly path: string[] };
+export type JsonStrictness = Pick<ClientOptions, 'strictJson'>;
+
+/** A server may connect once for each of its requests, so all clients share these. Documents cannot use up the warnings of queries. */
+const warned = { writes: new Set<string>(), queries: new Set<string>() };
+const warningsMax = 100;
+const warningLengthMax = 300;
 
 /** @throws SchemaError with the path of the field */
-export function checkDocumentIsJson(document: unknown): void {
-  const issue = issueIn(document, '', []);
-  if (issue) throw new SchemaError([issue]);
+export function checkDocumentIsJson(document: unknown, strictness: JsonStrictness = {}): void {
+  checkWrite(jsonLossesOf(document, 'document'), strictness);
+}
+
+/** @throws SchemaError with the path of the field */
+export function checkPatchIsJson(patch: unknown, strictness: JsonStrictness): void {
+  checkWrite(jsonLossesOf(patch, 'patch'), strictness);
+}
+
+/** For an object whose fields a call copies into a document. The document needs its own check. @throws SchemaError */
+export function checkSpreadIsJson(fields: unknown, strictness: JsonStrictness): void {
+  const message = spreadLossOf(fields);
+  if (message) checkWrite([{ message, path: [] }], strictness);
 }
 
 /** @throws RequestError 400 with the path of the field */
-export function checkSelectorIsJson(selector: unknown): void {
-  const issue = issueIn({ selector }, '', []);
-  if (issue) throw invalidCallError(new SchemaError([issue]).reason);
+export function checkSelectorIsJson(selector: unknown, strictness: JsonStrictness = {}): void {
+  checkQuery(jsonLossesOf({ selector }, 'selector'), strictness);
 }
 
-/** @param holders the objects around the value. A cycle ends the search, and `JSON.stringify` reports it. */
-function issueIn(given: unknown, name: string, holders: unknown[]): Issue | undefined {
-  if (typeof given === 'string' || Number.isFinite(given) || given instanceof ExactNumber) return;
-  // Attachments have checks of their own, and a device takes their content as a Blob.
-  if (holders.includes(given) || (name === '_attachments' && holders.length === 1)) return;
-  // All numbers sort after null, so this bound keeps its meaning.
-  if (given === -Infinity && name.startsWith('$gt')) return;
-  const toJson = (given as Partial<Date> | undefined)?.toJSON;
-  const value: unknown = typeof toJson === 'function' ? toJson.call(given, name) : given;
-  const kind = Object.prototype.toString.call(value);
-  if (kind === '[object Object]' || kind === '[object Array]') {
-    holders.push(given);
-    for (const field of Object.keys(value as object)) {
-      const issue = issueIn((value as Record<string, unknown>)[field], field, holders);
-      if (issue) return { ...issue, path: [field, ...issue.path] };
-    }
-    holders.pop();
-    return;
+/** Released programs may give any value here, so no loss counts as total. @throws RequestError 400 with the name of the argument */
+export function checkArgumentsAreJson(byName: object, strictness: JsonStrictness): void {
+  checkQuery(
+    jsonLossesOf(byName, 'argument').map(({ message, path }) => ({ message, path })),
+    strictness,
+  );
+}
+
+function checkWrite(losses: readonly JsonLoss[], strictness: JsonStrictness): void {
+  const error = refuseOrWarn(losses, strictness, warned.writes);
+  if (error) throw error;
+}
+
+function checkQuery(losses: readonly JsonLoss[], strictness: JsonStrictness): void {
+  const error = refuseOrWarn(losses, strictness, warned.queries);
+  if (error) throw invalidCallError(error.reason);
+}
+
+function refuseOrWarn(losses: readonly JsonLoss[], { strictJson }: JsonStrictness, said: Set<string>) {
+  const refused = losses.find(({ isTotal }) => isTotal || strictJson);
+  if (refused) return new SchemaError([{ message: refused.message, path: refused.path }]);
+  for (const { message, path } of losses) {
+    // All items of an array count as one field.
+    const field = path.map((name) => (/^\d+$/.test(name) ? '*' : name)).join('.');
+    // A slice may keep its whole source in memory, and `join` makes a copy.
+    const text = [...`${field || 'document'}: ${message}`.slice(-warningLengthMax)].join('');
+    if (said.size >= warningsMax || said.has(text)) continue;
+    const last = said.add(text).size === warningsMax ? ' Further fields get no warning.' : '';
+    console.warn(`Tercet: ${text} With the option \`strictJson: true\`, the call fails instead.${last}`);
   }
-  const isNumber = kind === '[object Number]';
-  if (isNumber ? Number.isFinite(Number(value)) : /t (Null|Undefined|Boolean|String|\w*Function)]/.test(kind)) return;
-  return {
-    message: `JSON cannot hold ${isNumber ? value : `this ${kind.slice(8, -1)}`}. Use a text, number, array or plain object, or attach a file.`,
-    path: [],
-  };
+  return undefined;
 }

@@ -26,7 +26,6 @@ import {
 } from '../../../core/leaderless/write-coordinator.ts';
 import { hasHttpStatus, isDefinitelyNotWritten, RequestError } from '../client-errors.ts';
 import { randomHex } from '../ids/random-ids.ts';
-import { checkDocumentIsJson } from '../input/json-checks.ts';
 import type { ClientReplicaSet } from './client-replica-set.ts';
 import { QuorumError } from './quorum-error.ts';
 import type {
@@ -49,12 +48,11 @@ type Made = Extract<ReplicaEditResponse, { kind: 'made' }>;
  * @throws RequestError 409 `conflict`, and any other error that all replicas answer alike
  * @throws QuorumError `partial`, `unknown`, `failed`
  */
-export async function writeToReplicas(
+export function writeToReplicas(
   replicaSet: ClientReplicaSet,
   edit: DocumentToWrite,
   w: number,
 ): Promise<ClientQuorumWriteResult> {
-  checkDocumentIsJson(edit);
   return new WriteRound(replicaSet, edit, w).run();
 }
 

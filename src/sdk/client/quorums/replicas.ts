@@ -18,6 +18,7 @@ import { exactNumbersToDoubles } from '../../../core/document/json/exact-number.
 import type { LeaderlessSettings } from '../../../core/leaderless/leaderless-settings.ts';
 import { majoritySizeOf } from '../../../core/replication/quorum.ts';
 import { idAndRevisionOf } from '../input/id-and-revision.ts';
+import { checkDocumentIsJson } from '../input/json-checks.ts';
 import { extractUrlCredentials, refuseMisplacedOptions } from '../input/options.ts';
 import { JsonHttpClient } from '../requests/json-http-client.ts';
 import { timerMsMax } from '../requests/waiting.ts';
@@ -51,6 +52,8 @@ export interface ClientQuorumReadResult<Body> {
   readonly repaired: readonly string[];
 }
 
+type JsonOptions = Pick<ClientOptions, 'exactNumbers' | 'strictJson'>;
+
 const timeoutMsDefault = 5_000;
 
 /**
@@ -59,26 +62,26 @@ const timeoutMsDefault = 5_000;
  */
 export function connectReplicas(
   urls: Readonly<Record<string, string>>,
-  options: Pick<ClientOptions, 'credentials' | 'exactNumbers' | 'fetch' | 'headers' | 'token'> = {},
+  options: Pick<ClientOptions, 'credentials' | 'exactNumbers' | 'fetch' | 'headers' | 'strictJson' | 'token'> = {},
 ): ReplicasClient {
-  refuseMisplacedOptions(options, 'credentials token exactNumbers fetch headers');
+  refuseMisplacedOptions(options, 'credentials token exactNumbers strictJson fetch headers');
   const [bare, signed] = extractUrlCredentials(Object.values(urls), options);
   if (bare.length === 0) throw new RangeError('There must be a replica.');
   // A document that is read from one replica may be written to another one, so its numbers must stay exact.
   const exact = { ...signed, exactNumbers: true };
   const requests = new Map(Object.keys(urls).map((name, at) => [name, new JsonHttpClient(bare[at]!, exact)]));
-  return new ReplicasClient(requests, options.exactNumbers === true);
+  return new ReplicasClient(requests, signed);
 }
 
 /** The owners of leaderless databases, as {@link connectReplicas} gives them. */
 class ReplicasClient {
   readonly #requests: ReadonlyMap<string, JsonHttpClient>;
-  readonly #exactNumbers: boolean;
+  readonly #json: JsonOptions;
 
   /** Use {@link connectReplicas}. */
-  constructor(requests: ReadonlyMap<string, JsonHttpClient>, exactNumbers: boolean) {
+  constructor(requests: ReadonlyMap<string, JsonHttpClient>, json: JsonOptions) {
     this.#requests = requests;
-    this.#exactNumbers = exactNumbers;
+    this.#json = json;
   }
 
   /**
@@ -96,24 +99,20 @@ class ReplicasClient {
       ([replica, requests]) => new ReplicaHttpClient({ name: replica, requests, database: name, timeoutMs }),
     );
     const replicaSet = new ClientReplicaSet({ replicas, timeoutMs, onFault });
-    return new ReplicatedDatabase<Body>(replicaSet, settings, this.#exactNumbers);
+    return new ReplicatedDatabase<Body>(replicaSet, settings, this.#json);
   }
 }
 
 /** A leaderless database whose quorums and read repair this client runs. It keeps no hints for an owner that misses a write. */
 class ReplicatedDatabase<Body extends object> {
   readonly #replicaSet: ClientReplicaSet;
-  readonly #exactNumbers: boolean;
+  readonly #json: JsonOptions;
   readonly #settings: Required<Pick<ClientQuorumSettings, 'r' | 'w' | 'readRepair'>>;
 
   /** Use {@link ReplicasClient.database}. */
-  constructor(
-    replicaSet: ClientReplicaSet,
-    { r, w, readRepair = 'async' }: ClientQuorumSettings,
-    exactNumbers: boolean,
-  ) {
+  constructor(replicaSet: ClientReplicaSet, { r, w, readRepair = 'async' }: ClientQuorumSettings, json: JsonOptions) {
     this.#replicaSet = replicaSet;
-    this.#exactNumbers = exactNumbers;
+    this.#json = json;
     const majority = majoritySizeOf(replicaSet.names.length);
     this.#settings = { r: r ?? majority, w: w ?? majority, readRepair };
     this.#checkQuorum('r', this.#settings.r);
@@ -128,7 +127,7 @@ class ReplicatedDatabase<Body extends object> {
    * @example await carts.put({ _id: 'anna', items: ['bread'] }, { w: 3 });
    */
   put(document: Body & DocumentToWrite, options: { readonly w?: number } = {}): Promise<ClientQuorumWriteResult> {
-    return writeToReplicas(this.#replicaSet, document, this.#requestedQuorum('w', options));
+    return this.#write(document, this.#requestedQuorum('w', options));
   }
 
   /**
@@ -137,7 +136,7 @@ class ReplicatedDatabase<Body extends object> {
    */
   remove(document: Stored | Written, options: { readonly w?: number } = {}): Promise<ClientQuorumWriteResult> {
     const deletion = { ...idAndRevisionOf(document), _deleted: true };
-    return writeToReplicas(this.#replicaSet, deletion, this.#requestedQuorum('w', options));
+    return this.#write(deletion, this.#requestedQuorum('w', options));
   }
 
   /**
@@ -165,6 +164,11 @@ class ReplicatedDatabase<Body extends object> {
     return this.#replicaSet.settled();
   }
 
+  async #write(edit: DocumentToWrite, w: number): Promise<ClientQuorumWriteResult> {
+    checkDocumentIsJson(edit, this.#json);
+    return writeToReplicas(this.#replicaSet, edit, w);
+  }
+
   #requestedQuorum(name: 'r' | 'w', options: Pick<ClientQuorumSettings, 'r' | 'w'>): number {
     refuseMisplacedOptions(options, name);
     return this.#checkQuorum(name, options[name] ?? this.#settings[name]);
@@ -178,6 +182,6 @@ class ReplicatedDatabase<Body extends object> {
 
   #toPublicDocument({ document }: ReplicaLeafDocument): Body & Stored {
     const { _revisions, _stamp, ...fields } = document;
-    return (this.#exactNumbers ? fields : exactNumbersToDoubles(fields)) as Body & Stored;
+    return (this.#json.exactNumbers === true ? fields : exactNumbersToDoubles(fields)) as Body & Stored;
   }
 }

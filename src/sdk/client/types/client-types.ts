@@ -59,6 +59,11 @@ export interface ClientOptions {
    */
   readonly strict?: boolean;
   /**
+   * Recommended. A call refuses a value that would change its meaning as JSON, such as `undefined` in a selector, or an invalid Date.
+   * Default false: the call goes on, and the console gets one warning for each field.
+   */
+  readonly strictJson?: boolean;
+  /**
    * Whether concurrent calls of `get`, `put` and `add` may be batched. Default true, except with `fetch` and neither `token` nor
    * `credentials`, because that function may sign each caller in.
    */

@@ -51,7 +51,7 @@ type Amounts<Paths extends string> = { readonly [At in Paths]?: number | ExactNu
 
 /** The changes of one `patch`. A path names a field, as `views`, `author.name` and `items.0.count` do. */
 export interface Patch<Body> {
-  /** New values. Missing objects on a path are created, and an undefined value changes nothing. */
+  /** New values. Missing objects on a path are created. An undefined value changes nothing, and `strictJson` refuses it. */
   readonly set?: Values<Extract<Places<Body>, Place>> | Values<Fixed<Places<Body>>> | undefined;
   /** Optional fields to remove. */
   readonly unset?: readonly Extract<Places<Body>, Place<string, unknown, true>>['at'][] | undefined;

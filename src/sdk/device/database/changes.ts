@@ -1,6 +1,7 @@
 /** Serves an app's `changes()` call from the browser's offline replica: a changes feed with local checkpoints. */
 
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
+import { checkSelectorIsJson } from '../../client/input/json-checks.ts';
 import { checkCallOptions, feedCallOptionNames } from '../../client/input/options.ts';
 import type { Change, ChangesOptions, Doc } from '../../client/types/client-types.ts';
 import { type DeviceDocumentEntry, deviceEntryLiveLeaves } from '../core/document-entry.ts';
@@ -26,6 +27,7 @@ export async function* followDeviceChanges<Body>(
 ): AsyncIterable<Change<Body>> {
   checkCallOptions(options, feedCallOptionNames);
   const { checkpoint, includeDocuments, live, selector, signal } = options;
+  checkSelectorIsJson(selector, database.strictness);
   const matches = compileDeviceSelector(selector);
   const isInView = compileDeviceSelector(ofView);
   // A tombstone has no fields that tell its view, so each view gets it.

@@ -12,7 +12,6 @@ import {
 } from '../../../core/query/mango/normal-selector.ts';
 import { compileCachingRegex } from '../../../core/query/regex.ts';
 import { invalidCallError } from '../../client/client-errors.ts';
-import { checkSelectorIsJson } from '../../client/input/json-checks.ts';
 import type { Query } from '../../client/types/client-types.ts';
 import {
   compareWithDeviceSortKey,
@@ -41,7 +40,6 @@ export interface CompiledDeviceQuery {
 
 export function compileDeviceSelector(selector: object = {}): DocumentMatcher {
   if (!isJsonObject(selector)) throw invalidCallError('Selector error: expected a JSON object');
-  checkSelectorIsJson(selector);
   // As on the way to a node, dates become texts and undefined fields vanish.
   const text = JSON.stringify(selector);
   return rethrowAsRequestError(() =>

@@ -5,6 +5,7 @@ import { diffDocumentFields, type FieldValueOrMissing } from '../../../core/docu
 import { conflictAncestorOf, parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
 import type { Database } from '../../client/client.ts';
 import { invalidCallError } from '../../client/client-errors.ts';
+import { checkSpreadIsJson } from '../../client/input/json-checks.ts';
 import type { Call, Conflict } from '../../client/types/client-types.ts';
 import { type DeviceDocumentEntry, deviceEntryLiveLeaves, findRevisionInDeviceEntry } from '../core/document-entry.ts';
 import { distinctSidesOf } from '../core/equal-sides.ts';
@@ -74,7 +75,8 @@ export async function resolvingWriteOf<Body extends object>(
 ): Promise<IncomingDocumentWrite> {
   const document = 'merged' in choice ? choice.merged : sides.find(({ rev }) => rev === choice.keep)?.document;
   if (!document) throw invalidCallError('`keep` must be one of the sides.');
-  const incoming = parseDocumentWrite({ ...document, _id: id, _rev: sides[0]?.rev });
+  checkSpreadIsJson(document, database.strictness);
+  const incoming = parseDocumentWrite({ ...document, _id: id, _rev: sides[0]?.rev }, database.strictness);
   const replica = await database.loaded();
   const { pages } = replica;
   const kept = 'keep' in choice ? findRevisionInDeviceEntry(pages.entry(id), choice.keep) : undefined;

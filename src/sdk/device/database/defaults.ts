@@ -19,7 +19,7 @@ export async function seedDeviceDatabase<Body>(
 ): Promise<void> {
   checkCallOptions(call);
   if (!Array.isArray(documents)) throw invalidCallError('seed takes an array of documents.');
-  const defaults = documents.map(parseDefault);
+  const defaults = documents.map((document) => checkDefault(parseDocumentWrite(document, database.strictness)));
   if (new Set(defaults.map(({ id }) => id)).size < defaults.length)
     throw invalidCallError('Each default needs an _id of its own.');
   const store = database.writer();
@@ -39,8 +39,7 @@ export async function seedDeviceDatabase<Body>(
   });
 }
 
-function parseDefault(document: New<object>): IncomingDocumentWrite {
-  const incoming = parseDocumentWrite(document);
+function checkDefault(incoming: IncomingDocumentWrite): IncomingDocumentWrite {
   if (incoming.isNew || incoming.base || incoming.deleted)
     throw invalidCallError('A default needs an _id, and has no _rev and no _deleted.');
   const stub = incoming.attachments.find(([, { data }]) => !data);

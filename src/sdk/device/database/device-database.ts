@@ -3,6 +3,7 @@
 import { parseRevision, type RevisionId } from '../../../core/document/graph/revision.ts';
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import { invalidCallError } from '../../client/client-errors.ts';
+import { checkSpreadIsJson } from '../../client/input/json-checks.ts';
 import { checkCallOptions, refuseMisplacedOptions } from '../../client/input/options.ts';
 import { abortableSleep } from '../../client/requests/waiting.ts';
 import type { Call } from '../../client/types/client-types.ts';
@@ -156,7 +157,9 @@ export function createDeviceDatabase<Body extends object>(
     async adopt(revisions, options) {
       database.checkNotDisposed();
       refuseMisplacedOptions(options, 'unsent');
-      await storeInCallOrder((replica) => importPouchDbRevisions(replica, revisions, options?.unsent ?? true));
+      await storeInCallOrder((replica) =>
+        importPouchDbRevisions(replica, revisions, options?.unsent ?? true, database.strictness),
+      );
     },
 
     draft(id) {
@@ -168,6 +171,7 @@ export function createDeviceDatabase<Body extends object>(
       const { _id: id } = seen;
       checkDeviceDocumentId(id);
       if (seen._rev !== undefined && !parseRevision(seen._rev)) throw invalidCallError('Invalid rev format');
+      checkSpreadIsJson(fields, database.strictness);
       const read = database.reads.get(seen);
       // A program may write the revision of its last save into the document.
       const shown = read?.rev === seen._rev ? read : undefined;
@@ -175,7 +179,7 @@ export function createDeviceDatabase<Body extends object>(
         id,
         rev: seen._rev as RevisionId,
         seen: validateAndSerializeDocument(seen),
-        wanted: validateAndSerializeDocument({ ...seen, ...fields }),
+        wanted: validateAndSerializeDocument({ ...seen, ...fields }, database.strictness),
         named: Object.keys({ ...fields }),
         shown,
         reader: shown && seen,

@@ -9,7 +9,7 @@ import { ConflictError, RequestError, toFailedBulkWriteOutcome } from '../../cli
 import { DocumentWriteQueue } from '../../client/documents/document-write-queue.ts';
 import { randomHex } from '../../client/ids/random-ids.ts';
 import { idAndRevisionOf } from '../../client/input/id-and-revision.ts';
-import { checkDocumentIsJson } from '../../client/input/json-checks.ts';
+import { checkPatchIsJson, checkSpreadIsJson } from '../../client/input/json-checks.ts';
 import { attachmentUrlPath } from '../../client/requests/url-paths.ts';
 import type { Call, ChangesOptions, New, Query, WriteOptions, Written } from '../../client/types/client-types.ts';
 import {
@@ -50,6 +50,7 @@ export function createDeviceDocumentCalls<Body extends object>(
   view: DeviceDatabaseView,
 ): Calls<Body> {
   const { selector } = view;
+  const { strictness } = database;
   const writeQueue = new DocumentWriteQueue();
   /** A small file is stored sooner than a large one, and must not overtake it under the same name. */
   const fileQueue = new DocumentWriteQueue();
@@ -80,7 +81,7 @@ export function createDeviceDocumentCalls<Body extends object>(
     store?: DeviceWriteRunner,
   ): Promise<Written> {
     checkDeviceDocumentId(document._id!);
-    return write({ ...parseDocumentWrite(document), ...manner }, options, store);
+    return write({ ...parseDocumentWrite(document, strictness), ...manner }, options, store);
   }
 
   /** A program reads long numbers rounded. So the stored text counts, unless `upgrade` changes the document. */
@@ -117,7 +118,7 @@ export function createDeviceDocumentCalls<Body extends object>(
       return readDeviceDocument(database, await arrivedEntryOf(id, options), options);
     },
     put: (document, options) => put(document, options),
-    add: async (document, options) => write(parseDocumentWrite(document), options),
+    add: async (document, options) => write(parseDocumentWrite(document, strictness), options),
     async remove(document, options) {
       const named = idAndRevisionOf(document);
       return put({ ...named, _deleted: true }, options, {
@@ -132,7 +133,7 @@ export function createDeviceDocumentCalls<Body extends object>(
       const rows = await Promise.all(
         documents.map(async (document) => {
           try {
-            return await prepare(parseDocumentWrite(document));
+            return await prepare(parseDocumentWrite(document, strictness));
           } catch (error) {
             return toFailedBulkWriteOutcome(document, error);
           }
@@ -156,6 +157,7 @@ export function createDeviceDocumentCalls<Body extends object>(
           const next = await change(now);
           if (closed && !now && !next) throw closed;
           if (next === undefined) return now;
+          checkSpreadIsJson(next, strictness);
           try {
             const document = { _attachments: now?._attachments, ...next, _id: id, _rev: now?._rev };
             const { rev } = await put(document, options, { ifChanged: true }, store);
@@ -171,7 +173,7 @@ export function createDeviceDocumentCalls<Body extends object>(
 
     async patch(id, given, options = {}) {
       checkDeviceDocumentId(id);
-      checkDocumentIsJson(given);
+      checkPatchIsJson(given, strictness);
       const patch = rethrowAsRequestError(() => parsePatch(JSON.parse(JSON.stringify(given ?? null))));
       const store = database.writer();
       return enqueue(id, options, async (closed) => {

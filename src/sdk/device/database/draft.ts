@@ -7,6 +7,7 @@
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
 import { randomHex } from '../../client/ids/random-ids.ts';
+import { checkSpreadIsJson } from '../../client/input/json-checks.ts';
 import { onAbort } from '../../client/requests/waiting.ts';
 import type { Id } from '../../client/types/client-types.ts';
 import { type DeviceDocumentEntry, findDescendantLeaf, presentRevisionOf } from '../core/document-entry.ts';
@@ -94,7 +95,8 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
 
   change(fields: Partial<Body>): void {
     this.#database.checkNotDisposed();
-    validateAndSerializeDocument(fields);
+    validateAndSerializeDocument(fields, this.#database.strictness);
+    checkSpreadIsJson(fields, this.#database.strictness);
     if (this.value === undefined) this.#resume();
     this.value = { ...this.value, ...fields, _id: this.#id } as this['value'];
     if (this.#timer === undefined) this.#savePeriodically();

@@ -2,6 +2,7 @@
 
 import { parseRevision, type RevisionId } from '../../../core/document/graph/revision.ts';
 import { invalidCallError } from '../../client/client-errors.ts';
+import type { JsonStrictness } from '../../client/input/json-checks.ts';
 import { resolveDeviceConflict } from '../core/conflict-resolution.ts';
 import type { DeviceDocumentEntry } from '../core/document-entry.ts';
 import { mergeDeviceDocumentEntries } from '../core/pulled-documents.ts';
@@ -13,11 +14,12 @@ export async function importPouchDbRevisions(
   replica: DeviceReplica,
   revisions: readonly ForeignRevision[],
   isOwn: boolean,
+  strictness: JsonStrictness,
 ): Promise<void> {
   if (!Object(revisions)[Symbol.iterator]) throw invalidCallError('adopt takes an array of documents with _revisions.');
   const others: DeviceDocumentEntry[] = [];
   for (const revision of revisions) {
-    const incoming = parseDocumentWrite(revision);
+    const incoming = parseDocumentWrite(revision, strictness);
     const { body, deleted, id } = incoming;
     const { _rev, _revisions } = revision;
     const path = (_revisions?.ids.map((digest, back) => `${_revisions.start - back}-${digest}`) ?? [

@@ -2,7 +2,7 @@
 
 import { isJsonObject, type JsonObject } from '../../../core/document/json/json-values.ts';
 import { ConflictError, invalidCallError, RequestError } from '../../client/client-errors.ts';
-import { checkDocumentIsJson } from '../../client/input/json-checks.ts';
+import { checkDocumentIsJson, type JsonStrictness } from '../../client/input/json-checks.ts';
 import { checkCallOptions } from '../../client/input/options.ts';
 import { documentUrlPath } from '../../client/requests/url-paths.ts';
 import type { Call } from '../../client/types/client-types.ts';
@@ -27,11 +27,12 @@ export function checkRefusedEditArgument<Item extends { readonly id: string }>(i
   return item;
 }
 
-export function validateAndSerializeDocument(document: unknown): string {
+/** @param strictness absent where no call of the program waits for the error, which would then block the edits of a person */
+export function validateAndSerializeDocument(document: unknown, strictness?: JsonStrictness): string {
   if (!isJsonObject(document)) throw invalidCallError('Document must be a JSON object');
   const unknown = Object.keys(document).find((name) => unknownField.test(name));
   if (unknown) throw invalidCallError(`Bad special document member: ${unknown}`, 'doc_validation');
-  checkDocumentIsJson(document);
+  checkDocumentIsJson(document, strictness);
   return serializeDocumentBody(() => JSON.parse(JSON.stringify(document)));
 }
 

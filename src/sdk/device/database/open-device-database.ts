@@ -7,6 +7,7 @@ import { foundMoveRulesOf, requireMoveRules } from '../../client/documents/move-
 import { type FoundMove, findMovedFields } from '../../client/documents/moved-fields.ts';
 import { SideReads } from '../../client/documents/removal.ts';
 import { definitionOf, runUpgrade, unstableUpgradeError } from '../../client/documents/upgrade-function.ts';
+import type { JsonStrictness } from '../../client/input/json-checks.ts';
 import { anonymousDatabaseCreatorHash, parseSharedDatabaseName } from '../../client/people/shared-database-names.ts';
 import { clientDatabaseUrlPath } from '../../client/requests/url-paths.ts';
 import { onAbort } from '../../client/requests/waiting.ts';
@@ -37,7 +38,8 @@ import { checkSelectorAgainstReplica, selectorTextWithMissingFields } from './sy
 /** The parts that all databases of a device share. */
 export interface DeviceComponents
   extends Omit<DeviceReplicaOptions, 'database' | 'user'>,
-    Pick<DeviceOptions, 'app' | 'credentials'> {
+    Pick<DeviceOptions, 'app' | 'credentials'>,
+    JsonStrictness {
   readonly nodes: DeviceHttpClient;
   readonly tabs: BrowserTabCoordinator;
   /** The open databases of this tab. */
@@ -73,6 +75,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   /** The sides of each document that the program has read with `conflicts: true`, for `remove`. */
   readonly shownSides = new WeakMap<object, readonly SyncedRevision[]>();
   readonly sharing: DeviceComponents['sharing'];
+  readonly strictness: JsonStrictness;
   /** As the program gave it. */
   readonly givenName: string;
   /** At the nodes, for the present user. */
@@ -100,6 +103,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     super();
     this.#components = components;
     this.sharing = components.sharing;
+    this.strictness = components;
     this.givenName = name;
   }
 

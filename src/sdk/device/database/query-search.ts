@@ -10,6 +10,7 @@
 
 import { valueAtFieldPath } from '../../../core/document/json/field-paths.ts';
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
+import { checkSelectorIsJson } from '../../client/input/json-checks.ts';
 import type { ListOptions, Query } from '../../client/types/client-types.ts';
 import type { DeviceReplicaPageIndex } from '../core/pages.ts';
 import {
@@ -51,7 +52,7 @@ export function searchDeviceIdRange<Body>(
   ofView: object | undefined,
 ): DeviceQuerySearch<Body> {
   const [low, high] = descending ? [endKey, startKey] : [startKey, endKey];
-  const _id = { $gte: low ?? '', $lte: high ?? undefined };
+  const _id = { $gte: low ?? '', ...(high !== undefined && high !== null && { $lte: high }) };
   const count = skip >= 0 && limit! >= 0 ? Number(skip) + Number(limit) : Number.POSITIVE_INFINITY;
   const query = { selector: { _id }, sort: [{ _id: descending ? 'desc' : 'asc' }], limit: count };
   return new DeviceQuerySearch(database, query as Query<Body>, ofView);
@@ -72,6 +73,7 @@ export class DeviceQuerySearch<Body> {
   /** @throws RequestError 400 */
   constructor(database: OpenedDeviceDatabase<Body>, query: Query<Body>, ofView?: object) {
     this.#database = database;
+    checkSelectorIsJson(query.selector, database.strictness);
     this.#query = compileDeviceQuery(query, ofView);
     this.#readsOnlyIds = this.#query.names.every((name) => name === '_id');
     this.#hasSelector = Object.keys(query.selector ?? {}).length > 0;

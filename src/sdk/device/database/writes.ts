@@ -6,6 +6,7 @@ import { removedSyncedDocument, type SyncedRevision } from '../../../core/sync/s
 import type { RequestError } from '../../client/client-errors.ts';
 import type { RemovedSides } from '../../client/documents/removal.ts';
 import { generateAscendingId } from '../../client/ids/random-ids.ts';
+import type { JsonStrictness } from '../../client/input/json-checks.ts';
 import { attachmentUrlPath } from '../../client/requests/url-paths.ts';
 import type { New, Written } from '../../client/types/client-types.ts';
 import {
@@ -60,8 +61,8 @@ type WritePlan =
   | { readonly kind: 'edit'; readonly edit: DeviceEdit };
 
 /** Copies the document, so that the program may change it at once. */
-export function parseDocumentWrite(document: New<object>): IncomingDocumentWrite {
-  const body = validateAndSerializeDocument(document);
+export function parseDocumentWrite(document: New<object>, strictness: JsonStrictness): IncomingDocumentWrite {
+  const body = validateAndSerializeDocument(document, strictness);
   const { _attachments, _deleted, _id: id = generateAscendingId(), _rev: base } = document;
   checkDeviceDocumentId(id);
   const attachments = Object.entries<GivenAttachment<Blob | string>>({ ...(_attachments as object) }).map(
