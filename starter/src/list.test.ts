@@ -8,7 +8,7 @@ import app, { type Item } from '../tercet.config.ts';
 test('the nodes take an item, and refuse one whose name is too long', { timeout: 30_000 }, async () => {
   const cluster = await openTestCluster({ config: 'tercet.config.ts' });
   onTestFinished(() => cluster.close());
-  const tercet = openDevice(cluster.urls, { app, storage: memoryStorage() });
+  const tercet = openDevice(cluster.urls, { app, strictJson: true, storage: memoryStorage() });
   onTestFinished(() => tercet.close());
   await tercet.signUp('anna', 'a long password');
   const list = tercet.database<Item>(tercet.newDatabase('list'));

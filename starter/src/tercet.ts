@@ -5,4 +5,4 @@ import app from '../tercet.config.ts';
 
 const urls: string = import.meta.env.TERCET_URLS || location.origin;
 
-export const tercet = openDevice(urls.split(','), { app, name: app.name });
+export const tercet = openDevice(urls.split(','), { app, name: app.name, strictJson: true });

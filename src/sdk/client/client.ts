@@ -55,14 +55,14 @@ let clients = 0;
 /**
  * A client of a cluster. It asks the first address, and the next one when that fails. It opens no connection before the first call.
  * @example
- * const tercet = connect(['https://n1.example', 'https://n2.example'], { strict: true });
+ * const tercet = connect(['https://n1.example', 'https://n2.example'], { strict: true, strictJson: true });
  * const inTests = connect(await openNode({ memory: true, listen: false }), { strict: true });
  */
 export function connect(to: Address | readonly Address[], given: ClientOptions = {}): TercetClient {
   // A program may give one object to `connect` and to its calls. There is nothing to abort here.
   refuseMisplacedOptions(
     { ...given, signal: undefined },
-    'strict credentials token deadlineMs onFault exactNumbers together session headers fetch',
+    'strict strictJson credentials token deadlineMs onFault exactNumbers together session headers fetch',
   );
   const [addresses, options] = extractUrlCredentials([to].flat(), { ...given, app: parseAppOption(given) });
   if (addresses.length === 0 || addresses.some((each) => typeof each !== 'string' && !each?.fetch))

@@ -41,7 +41,7 @@ export function openDevice(
   // A program may give one object to `connect` and to a device.
   refuseMisplacedOptions(
     { ...options, signal: undefined, deadlineMs: undefined },
-    'name user author storage credentials token headers fetch onFault',
+    'name user author storage credentials token headers fetch onFault strictJson',
   );
   const isAsked = typeof addresses === 'function';
   const [urls, signed] = extractUrlCredentials(isAsked ? [] : [addresses].flat(), options);

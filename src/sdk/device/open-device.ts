@@ -95,7 +95,7 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
 
   database<Body extends object>(name: string, options: DatabaseOptions<Body> = {}): DeviceDatabase<Body> {
     refuseMisplacedOptions(options, 'schema selector attachments create resolver upgrade');
-    checkSelectorIsJson(options.selector);
+    checkSelectorIsJson(options.selector, this.#components);
     const opened = (this.#openedAs(databaseNameAfterSignIn(this.user, name)) ??
       new OpenedDeviceDatabase(this.#components, name)) as OpenedDeviceDatabase<Body>;
     const upgrade = options.upgrade ?? declaredUpgradeOf<Doc<Body>>(this.#components.app, opened.givenName);

@@ -43,7 +43,7 @@ export async function* followRemoteChanges<Body>(
   options: ChangesOptions,
 ): AsyncIterable<Change<Body>> {
   checkCallOptions(options, feedCallOptionNames);
-  checkSelectorIsJson(options.selector);
+  checkSelectorIsJson(options.selector, target.calls.options);
   const { designs = !target.calls.options.strict, includeDocuments, live, selector, signal } = options;
   let left = options.limit ?? Infinity;
   if (!(left >= 0)) throw invalidCallError('limit must be 0 or more.');

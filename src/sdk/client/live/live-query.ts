@@ -32,7 +32,7 @@ export async function* followRemoteQuery(
   call: Call,
 ): AsyncIterable<readonly Stored[]> {
   checkCallOptions(call);
-  checkSelectorIsJson(query.selector);
+  checkSelectorIsJson(query.selector, target.calls.options);
   const { calls, database } = target;
   const { fields, selector } = query;
   const upgrader = fields ? undefined : target.upgrader;

@@ -21,7 +21,8 @@ import type { DeviceStorage } from './storage.ts';
 export type Addresses = string | readonly string[] | (() => Promise<readonly string[]>);
 
 /** The options of `openDevice`. */
-export interface DeviceOptions extends Pick<ClientOptions, 'app' | 'credentials' | 'fetch' | 'headers' | 'onFault'> {
+export interface DeviceOptions
+  extends Pick<ClientOptions, 'app' | 'credentials' | 'fetch' | 'headers' | 'onFault' | 'strictJson'> {
   /**
    * Gives the person's token from an identity provider, in place of passwords and cookies. The device uses it from `signIn()` until
    * `signOut()`. Reads and writes need none.
