@@ -9,10 +9,12 @@
  */
 
 import type { Id } from '../client/client.ts';
+import { checkSpreadIsJson } from '../client/input/json-checks.ts';
 import type { DeviceDatabase, Draft } from '../device/ports/device-types.ts';
 import { type DataSource, scopeOf } from './data-source.ts';
 
-type DraftDatabase<Body extends object> = Pick<DeviceDatabase<Body>, 'draft' | 'key' | 'subscribe' | 'sync'>;
+type DraftDatabase<Body extends object> = Pick<DeviceDatabase<Body>, 'draft' | 'key' | 'subscribe' | 'sync'> &
+  DataSource;
 
 export interface DraftState<Body> extends Pick<Draft<Body>, 'error' | 'isSaved' | 'value'> {
   readonly isLoading: boolean;
@@ -88,7 +90,11 @@ class HeldDraft<Body extends object> {
       this.draft.change(fields);
       this.#failure = undefined;
     } else if (this.#failure) throw this.#failure;
-    else this.#early = { ...this.#early, ...fields };
+    else {
+      // The draft checks only the copy, which shows no trace of an instance's getters.
+      checkSpreadIsJson(fields, this.#database.strictness ?? {});
+      this.#early = { ...this.#early, ...fields };
+    }
     this.#notify();
     if (this.#holders.size === 0) void this.#saveIfUnheld();
   }

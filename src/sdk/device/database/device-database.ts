@@ -3,7 +3,7 @@
 import { parseRevision, type RevisionId } from '../../../core/document/graph/revision.ts';
 import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import { invalidCallError } from '../../client/client-errors.ts';
-import { checkSpreadIsJson } from '../../client/input/json-checks.ts';
+import { checkSpreadIsJson, type JsonStrictness } from '../../client/input/json-checks.ts';
 import { checkCallOptions, refuseMisplacedOptions } from '../../client/input/options.ts';
 import { abortableSleep } from '../../client/requests/waiting.ts';
 import type { Call } from '../../client/types/client-types.ts';
@@ -42,6 +42,7 @@ interface DatabaseFactsForHooks {
   readonly user: string | undefined;
   /** Presence reads the nodes from it, and a shared text the rule. */
   link(): DeviceSyncContext;
+  readonly strictness: JsonStrictness;
 }
 
 export function createDeviceDatabase<Body extends object>(
@@ -125,6 +126,7 @@ export function createDeviceDatabase<Body extends object>(
       return database.name;
     },
     link: () => database.link,
+    strictness: { strictJson: database.strictness.strictJson ?? false },
     get user() {
       return database.link.replica.options.user;
     },
