@@ -59,6 +59,7 @@ import type { NodeBucket } from './server/bucket/node-bucket.ts';
 import { LiveDocumentRegistry } from './server/collaborate/live-document-registry.ts';
 import { ErasureTask } from './server/erasure/erasure-task.ts';
 import { DesignFunctionDispatcher } from './server/functions/design-function-dispatcher.ts';
+import { httpLimitsInForce } from './server/http/exchange/stored-http-settings.ts';
 import { isWildcardHost, listenOnHttpPort } from './server/http/listening.ts';
 import { type InProcessFetch, InProcessHttpClient } from './server/http/server/in-process.ts';
 import { listIndexDefinitionsInUse } from './server/http/views/design-views.ts';
@@ -381,7 +382,9 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   const collaboration = new LiveDocumentRegistry({
     ...base,
     node: name,
-    documentBytesMax: settings.limits.documentBytesMax,
+    get documentBytesMax() {
+      return httpLimitsInForce({ settings: written }, settings.limits).documentBytesMax;
+    },
     memoryOfUserBytesMax: settings.limits.liveMemoryOfUserBytesMax,
     peers: peerNames,
     leader: (database) =>

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { type NodeOptions, openNode, type TercetNode } from '../../src/node.ts';
 import { httpChecks } from './divergence-http.ts';
 import { mangoChecks } from './divergence-mango.ts';
@@ -329,6 +329,31 @@ const cluster: Checks = {
     const change = (path: string, value: string) => request('PUT', `/_node/_local/_config/${path}`, `"${value}"`);
     expect((await change('couchdb/max_document_size', '9')).status).toBe(403);
     expect((await change('cors/max_age', '60')).status).toBe(200);
+  },
+  'written-sizes': async () => {
+    const change = (size: string) => request('PUT', '/_node/_local/_config/chttpd/max_http_request_size', `"${size}"`);
+    expect([(await change('1000')).status, (await change('640000000')).status]).toEqual([403, 200]);
+  },
+  'require-valid-user': async () => {
+    const path = '/_node/_local/_config/chttpd_auth/require_valid_user';
+    expect((await request('PUT', path, '"true"')).json.reason).toContain('--admin');
+    const strict = await open({ dataDirectory: join(directory, 'strict'), admins: { root: 'word' } });
+    onTestFinished(() => strict.close());
+    await fetch(strict.url + path, {
+      method: 'PUT',
+      body: '"true"',
+      headers: { authorization: `Basic ${btoa('root:word')}` },
+    });
+    const answers = await Promise.all(['/', '/_up', '/_uuids'].map((each) => fetch(strict.url + each)));
+    expect(answers.map(({ status }) => status)).toEqual([200, 200, 401]);
+  },
+  challenges: async () => {
+    await request('PUT', '/_node/_local/_config/httpd/WWW-Authenticate', '"Basic"');
+    const challengeFor = async (agent: string) => {
+      const headers = { authorization: `Basic ${btoa('nobody:wrong')}`, 'user-agent': agent };
+      return (await fetch(`${node.url}/_session`, { headers })).headers.get('www-authenticate');
+    };
+    expect([await challengeFor('curl/8'), await challengeFor('Mozilla/5.0')]).toEqual(['Basic', null]);
   },
   'cluster-setup': async () => {
     expect((await request('GET', '/_cluster_setup')).json.state).toBe('single_node_enabled');

@@ -150,6 +150,7 @@ it("a template's indexes and a database's quota are refused while a member runs 
     for (const [line, body] of [
       ['PUT /_templates/_design/indexed', { indexes: [['due']] }],
       ['PUT /_node/_local/_config/database_bytes_max/news', '1000'],
+      ['PUT /_node/_local/_config/chttpd/require_valid_user', 'true'],
     ] as const) {
       const { json } = await world.ask('admin', await leaderOf(world), line, body);
       expect(json.reason).toContain(`needs 0.6.0 on all nodes: upgrade ${node.name}.`);

@@ -33,6 +33,8 @@ const gatedSettings = {
   databaseQuota: { release: '0.6.0', subject: '`database_bytes_max`' },
   // An older node would end the logins of users after the time of its own option.
   loginDays: { release: '0.6.0', subject: '`login_days`' },
+  // An older node would serve anonymous users, send no challenge, and keep its own sizes.
+  httpSettings: { release: '0.6.0', subject: 'This setting' },
 } as const;
 export type GatedSetting = keyof typeof gatedSettings;
 

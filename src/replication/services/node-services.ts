@@ -425,7 +425,7 @@ export interface ClusterServices extends LeadershipServices {
   /** Checks in the same way whether a database may get this resolver. */
   requireResolverSupport(requested: RequestedReplication): Promise<void>;
   /** Checks in the same way whether a setting of the cluster may be written. */
-  requireSettingSupport(setting: 'appVersionMin' | 'databaseQuota' | 'loginDays'): Promise<void>;
+  requireSettingSupport(setting: 'appVersionMin' | 'databaseQuota' | 'httpSettings' | 'loginDays'): Promise<void>;
   /** False also while the release of a member is unknown. */
   doAllMembersRunAtLeast(release: string): boolean;
   /** Runs on the leader only. @throws TercetError `not_found` */

@@ -1,7 +1,7 @@
 /**
  * Reads and writes CouchDB's `/_node/{name}/_config`, for the HTTP handlers in node-info.ts. Most settings come from
- * the node's options and are read-only. Admins, allowed origins, the settings for users, quotas and the oldest versions of apps can
- * be written, as Fauxton and set-up scripts do. Such a change is permanent and counts for all nodes of the cluster.
+ * the node's options and are read-only. Others can be written, as Fauxton and set-up scripts do. Such a change is permanent and counts
+ * for all nodes of the cluster. A setting is honoured or refused, and never only stored.
  */
 
 import { OptionsError } from '../../../core/config/config.ts';
@@ -11,11 +11,17 @@ import { appNameRule, appVersionMinSection, isAppName, isAppVersion } from '../.
 import { validateDatabaseName } from '../../../storage/database/databases.ts';
 import { databaseQuotaSection, isDatabaseQuota } from '../../access/database-quotas.ts';
 import { isLoginDays, loginDaysSetting } from '../../access/login-length.ts';
-import { defaultCorsSettings } from '../exchange/cors.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { corsSettingValidators, isBooleanString } from '../exchange/stored-cors-settings.ts';
+import { corsSettingValidators, isBooleanString, parseStoredCorsSettings } from '../exchange/stored-cors-settings.ts';
+import {
+  httpLimitsInForce,
+  isAuthChallenge,
+  isLoginRequired,
+  raisableLimits,
+  storedAuthChallenge,
+} from '../exchange/stored-http-settings.ts';
 import { forwardAdminRequestIfNotLeader } from './leader-requests.ts';
 
 type Sections = Readonly<Record<string, Readonly<Record<string, string>>>>;
@@ -24,13 +30,23 @@ const perUser = new Map(
   Object.entries(perUserSettingDefinitions).map(([name, setting]) => [`couch_peruser/${name}`, { name, ...setting }]),
 );
 
+const isCount = (value: string) => /^[1-9]\d*$/.test(value);
+
+/** The settings that exchange/stored-http-settings.ts reads, with the check of their values. */
+const httpSettings: Readonly<Record<string, (value: string) => boolean>> = {
+  'chttpd/require_valid_user': isBooleanString,
+  'chttpd/WWW-Authenticate': isAuthChallenge,
+  'chttpd/max_http_request_size': isCount,
+  'couchdb/max_document_size': isCount,
+};
+
 /** Settings that can be written, besides admins, with the check of their values. */
 const writable: Readonly<Record<string, (value: string) => boolean>> = {
+  ...httpSettings,
   'chttpd/enable_cors': isBooleanString,
   'chttpd_auth/login_days': isLoginDays,
   'couchdb/users_db_security_editable': isBooleanString,
-  // Databases have no shards, so their number changes nothing.
-  'couch_peruser/q': (value) => /^[1-9]\d*$/.test(value),
+  'couch_peruser/q': isCount,
   ...Object.fromEntries([...perUser].map(([key, { pattern }]) => [key, (value: string) => pattern.test(value)])),
   ...Object.fromEntries(Object.entries(corsSettingValidators).map(([name, isValue]) => [`cors/${name}`, isValue])),
 };
@@ -41,13 +57,12 @@ const limit = (name: string) => `"limits": {"${name}": …} in the config file (
 const optionBySetting: Readonly<Record<string, string>> = {
   'chttpd/bind_address': '--listen',
   'chttpd/port': '--listen',
-  'chttpd/max_http_request_size': limit('requestBodyBytesMax'),
+  'chttpd/max_http_request_size_without_attachments': limit('requestBodyBytesMax'),
   'chttpd_auth/secret': '--secret-file',
   'chttpd_auth/timeout': '--session-minutes',
   'couchdb/database_dir': '--data',
   'couchdb/view_index_dir': '--data',
   'couchdb/max_attachment_size': limit('attachmentBytesMax'),
-  'couchdb/max_document_size': limit('documentBytesMax'),
   'couchdb/uuid': '--cluster',
   'log/level': '--log-level',
 };
@@ -56,11 +71,11 @@ const optionBySetting: Readonly<Record<string, string>> = {
 export async function handleWriteConfigKey(exchange: HttpExchange, path: readonly string[]): Promise<void> {
   const [section = '', name = '', ...below] = path;
   if (name === '' || below.length > 0) throw unknownSetting();
-  const key = `${currentName(section)}/${name}`;
+  const key = `${currentSectionOf(section, name)}/${name}`;
   if (!['admins', appVersionMinSection, databaseQuotaSection].includes(section)) refuseUnwritable(exchange, key);
   if (await forwardAdminRequestIfNotLeader(exchange, 'always')) return;
   const value = exchange.method === 'DELETE' ? undefined : textOf(await readJsonBody(exchange));
-  const current = buildCouchConfigSections(exchange)[currentName(section)] ?? {};
+  const current = buildCouchConfigSections(exchange)[currentSectionOf(section, name)] ?? {};
   const before = Object.hasOwn(current, name) ? current[name] : '';
   if (section === 'admins') await exchange.services.access.admins?.write(name, value, exchange.audit);
   else if (section === appVersionMinSection) await writeAppVersionMin(exchange, name, value);
@@ -69,11 +84,33 @@ export async function handleWriteConfigKey(exchange: HttpExchange, path: readonl
   sendJsonResponse(exchange, 200, before);
 }
 
-async function write({ audit, services }: HttpExchange, key: string, value: string | undefined): Promise<void> {
+async function write(exchange: HttpExchange, key: string, value: string | undefined): Promise<void> {
+  const { audit, services } = exchange;
   if (value !== undefined) check(key, value);
+  // Databases have no shards, so there is nothing to store. Set-up scripts for CouchDB write this number.
+  if (key === 'couch_peruser/q') return;
+  if (Object.hasOwn(httpSettings, key) && value !== undefined && value !== 'false') {
+    refuseUnhonoured(exchange, key, value);
+    await services.cluster?.requireSettingSupport('httpSettings');
+  }
   const [section = '', name = ''] = key.split('/');
   if (value !== undefined && name === loginDaysSetting.name) await services.cluster?.requireSettingSupport('loginDays');
   await services.settings?.write([{ section, name, value }], audit);
+}
+
+/** @throws TercetError `forbidden` for a valid value that this node could not put into force */
+function refuseUnhonoured({ principal, services: { http } }: HttpExchange, key: string, value: string): void {
+  if (key === 'chttpd/require_valid_user' && principal.by === 'admin-party')
+    throw failure('forbidden', 'A node without an admin asks nobody for a login: start it with --admin USER:PASSWORD.');
+  if (!Object.hasOwn(raisableLimits, key)) return;
+  const { bytesMaxOf, limit: name } = raisableLimits[key as keyof typeof raisableLimits];
+  const bytesMin = http.limits[name];
+  const bytesMax = Math.max(bytesMin, bytesMaxOf(http.limits));
+  if (Number(value) < bytesMin || Number(value) > bytesMax)
+    throw failure(
+      'forbidden',
+      `${key} can be from ${bytesMin} to ${bytesMax} here. For another size, start the nodes with ${limit(name)}.`,
+    );
 }
 
 async function writeAppVersionMin({ audit, services }: HttpExchange, name: string, value: string | undefined) {
@@ -128,22 +165,38 @@ function refuseUnwritable({ services: { http, settings, userDatabases } }: HttpE
   }
 }
 
-/** CouchDB has renamed sections, and older scripts still use the old names. */
-function currentName(section: string): string {
-  if (section === 'httpd') return 'chttpd';
-  return section === 'couch_httpd_auth' ? 'chttpd_auth' : section;
+/** CouchDB has renamed sections and moved a setting, and older scripts still use the old names. */
+function currentSectionOf(section: string, name: string): string {
+  const isAuth = section === 'couch_httpd_auth' || section === 'chttpd_auth';
+  if (section === 'httpd' || (isAuth && name === 'require_valid_user')) return 'chttpd';
+  return isAuth ? 'chttpd_auth' : section;
 }
 
 export function buildCouchConfigSections(exchange: HttpExchange): Sections {
-  const { access, http, node, settings, userDatabases } = exchange.services;
-  const { cors, limits } = http;
-  const written = settings?.sections().get('cors');
-  const { credentials, headers, maxAgeSeconds, methods, origins } = cors ?? defaultCorsSettings;
+  const { principal, services } = exchange;
+  const { access, http, node, settings, userDatabases } = services;
+  const limits = httpLimitsInForce(services, http.limits);
+  // Scripts write the settings of CORS one by one, and read them before CORS is on.
+  const storedCors = parseStoredCorsSettings(settings?.sections());
+  const { credentials, headers, maxAgeSeconds, methods, origins } = http.cors ?? storedCors;
+  const login = { require_valid_user: String(isLoginRequired(services) && principal.by !== 'admin-party') };
+  const challenge = storedAuthChallenge(services);
+  const httpd = {
+    ...login,
+    enable_cors: String(http.cors !== undefined || storedCors.isEnabled),
+    ...(challenge !== undefined && { 'WWW-Authenticate': challenge }),
+  };
+  // Clients size their batches by this number, so the default is the size that any body may have.
+  const hasRequestSize = settings?.sections().get('chttpd')?.has('max_http_request_size');
   return {
     admins: Object.fromEntries(access.admins?.hashes() ?? []),
     [appVersionMinSection]: Object.fromEntries(settings?.sections().get(appVersionMinSection) ?? []),
-    chttpd: { enable_cors: String(cors !== undefined), max_http_request_size: String(limits.requestBodyBytesMax) },
-    chttpd_auth: Object.fromEntries(settings?.sections().get('chttpd_auth') ?? []),
+    chttpd: {
+      ...httpd,
+      max_http_request_size: String(hasRequestSize ? limits.attachedBodyBytesMax : limits.requestBodyBytesMax),
+      max_http_request_size_without_attachments: String(limits.requestBodyBytesMax),
+    },
+    chttpd_auth: { ...Object.fromEntries(settings?.sections().get('chttpd_auth') ?? []), ...login },
     ...(userDatabases && { couch_peruser: userDatabases.section() }),
     couchdb: {
       max_attachment_size: String(limits.attachmentBytesMax),
@@ -156,10 +209,10 @@ export function buildCouchConfigSections(exchange: HttpExchange): Sections {
       headers: headers.join(', '),
       max_age: String(maxAgeSeconds),
       methods: methods.join(', '),
-      // Origins may be written while CORS is still switched off.
-      origins: cors === undefined ? (written?.get('origins') ?? '') : origins.join(','),
+      origins: origins.join(','),
     },
     [databaseQuotaSection]: Object.fromEntries(settings?.sections().get(databaseQuotaSection) ?? []),
+    httpd,
     vendor: { name: 'Tercet', version: node.version },
   };
 }

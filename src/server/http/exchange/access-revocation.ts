@@ -8,6 +8,7 @@
  *
  * 1. A grant ends with its account or its password, and when its user may not use its database any more. The age of a cookie or a
  *    token does not count here: access/token-expiry.ts ends the feeds and editors of a provider's token.
+ *    The grant of an anonymous user also ends with `require_valid_user`.
  * 2. An upload ends with any loss, also of a role or of the rights of a database's admin: its handler may have checked those already.
  *    It is compared once more at its last byte, so that nobody keeps a write ready with which to undo his removal.
  * 3. A write that has arrived whole gets its answer. It may be the very write that ended the right.
@@ -23,6 +24,7 @@ import type { AccessChangeListener } from '../../../replication/services/live-ed
 import type { NodeServices, Principal } from '../../../replication/services/node-services.ts';
 import type { SecurityObject } from '../../../storage/database/model.ts';
 import { effectiveDatabaseRight, isAccessRightAtLeast, requireDatabaseReader } from '../../access/database-security.ts';
+import { refuseAnonymousIfLoginRequired } from './stored-http-settings.ts';
 
 /** Changes within this time share one comparison. It is longer than the time for which written settings, and so admins, are cached. */
 const debounceMs = 250;
@@ -33,6 +35,8 @@ export interface InFlightRequestAccessGrant {
   /** Undefined while this node has no such database. */
   security: SecurityObject | undefined;
   holder: AccessChangeListener;
+  /** The request goes on without a login although `require_valid_user` is on. */
+  readonly isLoginFree?: boolean;
 }
 
 /** The grants that depend on one database, and its `_security` when they were last told of a change. */
@@ -41,7 +45,7 @@ interface Watched {
   readonly grants: Set<InFlightRequestAccessGrant>;
 }
 
-type Context = Pick<NodeServices, 'access' | 'clock' | 'databases' | 'reportDefect' | 'sharing'>;
+type Context = Pick<NodeServices, 'access' | 'clock' | 'databases' | 'reportDefect' | 'settings' | 'sharing'>;
 
 export class AccessRevocationMonitor {
   readonly #context: Context;
@@ -105,6 +109,7 @@ export class AccessRevocationMonitor {
     if (!this.#open.has(grant)) return;
     try {
       const principal = present(grant.principal);
+      if (!grant.isLoginFree) refuseAnonymousIfLoginRequired(this.#context, principal);
       const security = this.securityOf(grant.database);
       const isChanged = principal !== grant.principal || security !== grant.security;
       const loss = isChanged ? this.#loss(grant, principal, security) : undefined;

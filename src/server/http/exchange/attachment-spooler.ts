@@ -33,6 +33,7 @@ import {
   streamRequestBody,
 } from './request-body.ts';
 import { reserveStorageQuota } from './storage-quota.ts';
+import { httpLimitsInForce } from './stored-http-settings.ts';
 
 /** Smaller contents stay in the text, as do all contents of a body that is no larger than this. */
 const inlineBytesMax = 65_536;
@@ -112,7 +113,8 @@ export class AttachmentSpooler {
   }
 
   async #receive(shape: RequestBodyDocumentShape, reservation: Pick<BodyMemoryReservation, 'resize'>): Promise<void> {
-    const { attachedBodyBytesMax, requestBodyBytesMax } = this.#exchange.services.http.limits;
+    const { services } = this.#exchange;
+    const { attachedBodyBytesMax, requestBodyBytesMax } = httpLimitsInForce(services, services.http.limits);
     const bytesMax = Math.max(attachedBodyBytesMax, requestBodyBytesMax);
     const tooLong = () => bodyTooLargeError('attachedBodyBytesMax', bytesMax);
     let scanner: InlineAttachmentScanner | undefined;

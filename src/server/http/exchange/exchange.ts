@@ -37,6 +37,7 @@ import type { RequestForwarder } from './forwarder.ts';
 import type { HttpCounters } from './http-counters.ts';
 import type { ParsedMemoryAdmitter } from './json-body.ts';
 import { documentBodyDepthMax, parsedMemoryAdmitter, parseJsonBody } from './json-body.ts';
+import { httpLimitsInForce } from './stored-http-settings.ts';
 
 export interface HttpServerState {
   readonly services: NodeServices;
@@ -187,7 +188,7 @@ export abstract class ClientExchange implements Caller {
   routedReference: number | undefined;
   /** The body as received, if it is small and has been read. It can be forwarded, perhaps twice. */
   bufferedBody: Buffer | undefined;
-  /** The sizes up to which this request may write. Only a restore has others than the node. */
+  /** The sizes up to which this request may write. Only a restore has others than those in force. */
   contentLimits: Caller['contentLimits'];
   trace: RequestTrace | undefined;
   /** Present for a request whose changes the audit log records; see request/audit.ts. */
@@ -202,7 +203,7 @@ export abstract class ClientExchange implements Caller {
     this.startedAtMs = shared.services.clock.monotonic();
     this.shared = shared;
     this.services = shared.services;
-    this.contentLimits = shared.services.http.limits;
+    this.contentLimits = httpLimitsInForce(shared.services, shared.services.http.limits);
     this.method = method;
     this.url = url;
     this.headers = headers;

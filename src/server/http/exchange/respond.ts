@@ -10,6 +10,7 @@ import { matchesEntityTag } from './entity-tag.ts';
 import { type ClientExchange, clientDisconnectedError, type HttpExchange } from './exchange.ts';
 import { countResponseStatus, incrementLimitRefusals, recordRequestLatency } from './http-counters.ts';
 import { hasRequestBody, lingerThenCloseSocket } from './request-body.ts';
+import { storedAuthChallenge } from './stored-http-settings.ts';
 
 /** A smaller answer fits into a few packets, and compressing it costs more than it saves. */
 const gzipBytesMin = 4_096;
@@ -188,7 +189,14 @@ export function sendErrorResponse(
   sendJsonResponse(exchange, error.status, { ...toErrorJson(error), hint }, [
     ...headers,
     ...refusalHeaders(exchange, error),
+    ...(error.status === 401 ? challengeHeaders(exchange) : noHeaders),
   ]);
+}
+
+/** A browser gets no challenge. It would ask for a password, and then send it for pages of other sites too (request/browser-guard.ts). */
+function challengeHeaders({ headers, services }: HttpExchange): FlatHeaderList {
+  const challenge = headers['user-agent']?.startsWith('Mozilla/') ? undefined : storedAuthChallenge(services);
+  return challenge === undefined ? noHeaders : ['WWW-Authenticate', challenge];
 }
 
 /** Also counts a refusal by a limit. */

@@ -2,6 +2,7 @@
 
 import type { SocketCallHead } from '../../../core/calls/socket-protocol.ts';
 import { ClientExchange, type HttpExchange } from './exchange.ts';
+import { refuseAnonymousIfLoginRequired } from './stored-http-settings.ts';
 
 /** A longer result would hold up the other calls of its connection. */
 const resultBytesMax = 262_144;
@@ -61,6 +62,7 @@ export class SocketCall extends ClientExchange {
 
   mustHaveLogin(): void {
     this.principal = this.services.access.refreshPrincipal(this.principal);
+    refuseAnonymousIfLoginRequired(this.services, this.principal);
   }
 
   /** The result of a write is always sent. It is only a few times as long as its call. @throws callDeclinedError */

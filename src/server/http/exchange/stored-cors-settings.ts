@@ -3,7 +3,7 @@
 import { OptionsError, parseCorsOrigin } from '../../../core/config/config.ts';
 import { TercetError } from '../../../core/errors/errors.ts';
 import type { ConfigSections, CorsSettings } from '../../../replication/services/node-services.ts';
-import { corsSettingsForOrigins } from './cors.ts';
+import { defaultCorsSettings } from './cors.ts';
 
 /** A valid name of a header or method. Node would refuse to send any other text in a header. */
 const httpToken = /^[\w!#$%&'*+.^`|~-]+$/;
@@ -20,11 +20,13 @@ export const corsSettingValidators: Readonly<Record<string, (value: string) => b
   max_age: (value) => /^\d{1,9}$/.test(value),
 };
 
+/** Fauxton writes a list without `COPY` and `PATCH`, which can do no more than `PUT`. */
+const impliedMethods: Readonly<Record<string, readonly string[]>> = { GET: ['HEAD'], PUT: ['COPY', 'PATCH'] };
+
 const cache = new WeakMap<ConfigSections, CorsSettings | undefined>();
 
 /**
- * Written headers and methods are added to the defaults. If the settings cannot be read, no page is allowed: every answer needs
- * them, even the one that reports the error.
+ * The settings in force. If they cannot be read, no page is allowed: every answer needs them, even the one that reports the error.
  */
 export function readStoredCorsSettings(settings: {
   readonly sections: () => ConfigSections;
@@ -36,25 +38,37 @@ export function readStoredCorsSettings(settings: {
     if (error instanceof TercetError) return undefined;
     throw error;
   }
-  if (!cache.has(sections)) cache.set(sections, read(sections));
+  if (!cache.has(sections)) cache.set(sections, inForce(sections));
   return cache.get(sections);
 }
 
-/** An admin can write the settings document directly, past these checks, so invalid values are left out. */
-function read(sections: ConfigSections): CorsSettings | undefined {
-  if (sections.get('chttpd')?.get('enable_cors') !== 'true') return undefined;
-  const cors = sections.get('cors') ?? new Map<string, string>();
+function inForce(sections: ConfigSections): CorsSettings | undefined {
+  const { isEnabled, ...settings } = parseStoredCorsSettings(sections);
+  return isEnabled && settings.origins.length > 0 ? settings : undefined;
+}
+
+/**
+ * The settings, also while CORS is off. Written headers are added to the defaults, which Tercet's own clients need. An admin can write
+ * the settings document directly, past the checks, so invalid values are left out.
+ */
+export function parseStoredCorsSettings(sections: ConfigSections | undefined): CorsSettings & { isEnabled: boolean } {
+  const cors = sections?.get('cors') ?? new Map<string, string>();
   const list = (name: string) => splitList(cors.get(name) ?? '');
-  const settings = corsSettingsForOrigins(list('origins').flatMap(knownOrigin));
-  if (settings === undefined) return undefined;
+  const methods = list('methods')
+    .filter(isHttpToken)
+    .map((method) => method.toUpperCase());
   const headers = list('headers').filter(isHttpToken);
   const maxAge = cors.get('max_age') ?? '';
   return {
-    ...settings,
+    isEnabled: sections?.get('chttpd')?.get('enable_cors') === 'true',
+    origins: list('origins').flatMap(knownOrigin),
     credentials: cors.get('credentials') !== 'false',
-    headers: [...new Set([...settings.headers, ...headers.map((header) => header.toLowerCase())])],
-    methods: [...new Set([...settings.methods, ...list('methods').filter(isHttpToken)])],
-    maxAgeSeconds: corsSettingValidators.max_age?.(maxAge) ? Number(maxAge) : settings.maxAgeSeconds,
+    headers: [...new Set([...defaultCorsSettings.headers, ...headers.map((header) => header.toLowerCase())])],
+    methods:
+      methods.length === 0
+        ? defaultCorsSettings.methods
+        : [...new Set(methods.flatMap((each) => [each, ...(impliedMethods[each] ?? [])]))],
+    maxAgeSeconds: corsSettingValidators.max_age?.(maxAge) ? Number(maxAge) : defaultCorsSettings.maxAgeSeconds,
   };
 }
 

@@ -24,6 +24,7 @@ import { onBehalfOfHeader } from '../../access/on-behalf-of.ts';
 import { isSignUpOpen, metricsReaderRole, userDocumentIdPrefix } from '../../access/user-documents.ts';
 import { documentAccessHooksOf, isReadOnlyUser } from '../../operations/document-access.ts';
 import type { ClientExchange, HttpExchange, ReadWriteIntent } from '../exchange/exchange.ts';
+import { isLoginRequired, loginRequiredError } from '../exchange/stored-http-settings.ts';
 import { requireLoopbackHost } from './browser-guard.ts';
 import { loginRenewalHeadersOf, sentLoginOf } from './login-headers.ts';
 
@@ -51,6 +52,31 @@ const readOnlyUserEndpoints: ReadonlySet<string | undefined> = new Set([
   '_collaborate',
   '_ensure_full_commit',
 ]);
+
+/** Paths that people need to sign in, and that probes and new nodes ask without a login. Each call of `_calls` brings its own. */
+const loginFreePaths: ReadonlySet<string | undefined> = new Set([
+  undefined,
+  '_calls',
+  '_console',
+  '_reset_password',
+  '_session',
+  '_up',
+  '_utils',
+]);
+
+export function isLoginFreePath({ method, segments, services }: HttpExchange): boolean {
+  const [first] = segments;
+  if (first !== 'livez' && first !== 'readyz') return loginFreePaths.has(first);
+  return segments.length === 1 && (method === 'GET' || method === 'HEAD') && !services.databases.has(first);
+}
+
+/** Applies `require_valid_user`. The sign-up has a switch of its own. @throws TercetError `unauthorized` */
+export function requireLoginIfConfigured(exchange: HttpExchange): void {
+  const { principal, segments, services } = exchange;
+  if (principal.by !== 'anonymous' || isLoginFreePath(exchange) || !isLoginRequired(services)) return;
+  const users = segments[0] === '_users' && services.databases.has('_users') && services.databases.get('_users');
+  if (!users || !isAllowedSignUp(exchange, users)) throw loginRequiredError();
+}
 
 /** Identifies the user. Returns a promise only if that takes time. */
 export function authenticateRequest(exchange: HttpExchange): Promise<Principal> | Principal {

@@ -8,7 +8,7 @@
  *   Nor may it open a WebSocket, which the rules of browsers for other origins do not cover.
  * - A page that only `*` allows has no session. The browser's session counts only for pages of the node's own host name, and
  *   for origins that are named. Passwords need no such rule: browsers send only those that a server has asked for, and this one
- *   never asks.
+ *   never asks a browser.
  * - A page may point its own host name to 127.0.0.1 and then share the node's origin (DNS rebinding). On a node where everybody
  *   is admin, requests therefore have to use a host name that only its own machine uses.
  *
@@ -31,7 +31,8 @@ const loggedOriginLengthMax = 200;
 /** @throws TercetError `forbidden` for a write from a page that is not allowed to */
 export function rejectCrossOriginWrite(exchange: HttpExchange): void {
   const origin = exchange.header('origin');
-  if (origin === undefined || isOwnOrigin(exchange, origin)) return;
+  // No browser sends an empty origin, but the Obsidian plug-in LiveSync does.
+  if (!origin || isOwnOrigin(exchange, origin)) return;
   if (corsAllowanceOf(exchange.services.http.cors, origin) !== 'none') return;
   warnOnce(exchange, `a page of ${truncate(origin)} is refused: ${remedy(origin)}`);
   // Browsers ask for no permission before they open a WebSocket, and let every page read what comes.

@@ -9,6 +9,7 @@ import type { Principal } from '../../../replication/services/node-services.ts';
 import type { AccessRevocationMonitor, InFlightRequestAccessGrant } from '../exchange/access-revocation.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { hasRequestBody } from '../exchange/request-body.ts';
+import { isLoginFreePath } from './access-control.ts';
 import { classifyReadOrWrite, isDatabaseSharingUpdate } from './strategy-routing.ts';
 
 /** Endpoints of the node whose POST only reads. */
@@ -23,7 +24,10 @@ export function abortRequestIfAccessRevoked(exchange: HttpExchange, addressed: s
   // Rule 5. A loss that this node learns late may be older than the request.
   const database = isDatabaseSharingUpdate(exchange) ? undefined : addressed;
   const holder = new OpenExchange(exchange);
-  const grant: InFlightRequestAccessGrant = { principal, database, security: grants.securityOf(database), holder };
+  // In `_users`, an anonymous user can only sign up.
+  const isLoginFree = addressed === '_users' || isLoginFreePath(exchange);
+  const security = grants.securityOf(database);
+  const grant: InFlightRequestAccessGrant = { principal, database, security, holder, isLoginFree };
   exchange.grant = grant;
   grants.keep(grant, database === undefined ? [] : [database]);
   // The answer to an editor closes with the editor's connection.

@@ -21,6 +21,7 @@ import {
   authorizeDatabaseRequest,
   type DatabaseAccessLevel,
   isAllowedSignUp,
+  requireLoginIfConfigured,
   requireServerAccessLevel,
   type ServerAccessLevel,
   setRequestPrincipal,
@@ -136,6 +137,7 @@ async function serveLogin(routes: HttpRouteTable, exchange: HttpExchange, name: 
 
 function route(routes: HttpRouteTable, exchange: HttpExchange, first: string | undefined): Outcome {
   if (first === undefined) return onServer(exchange, routes.root);
+  requireLoginIfConfigured(exchange);
   refuseRetiredAppUntilAnswered(exchange);
   if (isOfServer(first)) {
     const methods = routes.server.get(first);
