@@ -4,11 +4,19 @@
  */
 
 import { readFileSync } from 'node:fs';
-import { BasicIndex, type Collection, count, createCollection, createLiveQueryCollection, eq } from '@tanstack/db';
+import {
+  BasicIndex,
+  type Collection,
+  count,
+  createCollection,
+  createLiveQueryCollection,
+  createTransaction,
+  eq,
+} from '@tanstack/db';
 import { beforeAll, describe, expect, expectTypeOf, it, onTestFinished } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
 import { ConflictError, type Database, type TercetClient } from '../../src/sdk/client/client.ts';
-import { tercetCollectionOptions } from '../../src/sdk/tanstack/tanstack.ts';
+import { storeTransaction, tercetCollectionOptions } from '../../src/sdk/tanstack/tanstack.ts';
 import { gate, newcomer, PeopleWorld, tokenFor } from '../device/people-world.ts';
 import { sizeOfRun } from '../runner/cases.ts';
 
@@ -76,7 +84,7 @@ async function scene(kind: 'client' | 'device') {
 function holdable(database: Calls<Item>) {
   let held = Promise.resolve();
   const source: Calls<Item> = {
-    ...('save' in database && { save: database.save }),
+    ...('updateAll' in database && { updateAll: database.updateAll }),
     update: (...given) => database.update(...given),
     remove: (...given) => database.remove(...given),
     async *live(query: object, call?: object) {
@@ -258,11 +266,11 @@ describe.each(['device', 'client'] as const)('a collection on the %s', (kind) =>
     await board.put(card('done', { isDone: true }));
     await expect.poll(() => database.update('done', () => undefined)).toBeDefined();
     const cards = await started(openCardsOf(database));
-    await expect(cards.insert([card('done'), card('b')]).when('settled')).rejects.toThrow('"done" exists');
+    await expect(cards.insert(card('done')).when('settled')).rejects.toThrow('"done" exists');
     await expect(cards.update('a', set({ votes: NaN })).when('settled')).rejects.toThrow('votes');
     const dropping = cards.update('a', set({ _attachments: {} }));
     await expect(dropping.when('settled')).rejects.toThrow('cannot change "_attachments"');
-    expect([[...cards.keys()].sort(), cards.get('a')!.votes]).toEqual([['a', 'b'], 0]);
+    expect([[...cards.keys()].sort(), cards.get('a')!.votes]).toEqual([['a'], 0]);
 
     const rude = cards.update('a', set({ title: 'rude', isDone: true }));
     if (kind === 'client') await expect(rude.when('settled')).rejects.toThrow('Be kind.');
@@ -374,6 +382,8 @@ it('runs the program of the manual', async () => {
     count,
     createCollection,
     createLiveQueryCollection,
+    createTransaction,
+    storeTransaction,
     tercet,
     tercetCollectionOptions,
   };
@@ -383,6 +393,6 @@ it('runs the program of the manual', async () => {
   );
   const collections: Collection[] = await run(...Object.values(given));
   await sent();
-  expect([rendered, await board.get('milk')]).toMatchObject([[{ board: name, cards: 2 }], { votes: 1 }]);
+  expect([rendered, await board.get('milk')]).toMatchObject([[{ board: name, cards: 2 }], { votes: 1, isDone: true }]);
   for (const collection of collections) await collection.cleanup();
 });

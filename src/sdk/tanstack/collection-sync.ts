@@ -6,14 +6,16 @@
 import type { SyncConfig } from '@tanstack/db';
 import { invalidCallError } from '../client/client-errors.ts';
 import type { AnyCollectionRow, CollectionSource } from './collection-source.ts';
-import { type CollectionRowChange, FollowedDatabase } from './followed-database.ts';
-import type { WrittenRow } from './row-mutations.ts';
+import { type CollectionRowChange, FollowedDatabase, type WrittenRow } from './followed-database.ts';
 
 type SyncPort = Parameters<SyncConfig<AnyCollectionRow, string>['sync']>[0];
 
+/** The mutations of a transaction name their collections, and this tells where they are stored. */
+export const syncByCollection = new WeakMap<object, CollectionSync>();
+
 export class CollectionSync {
   error: Error | undefined;
-  readonly #source: CollectionSource;
+  readonly source: CollectionSource;
   readonly #port: SyncPort;
   readonly #databases = new Map<string | undefined, FollowedDatabase>();
   /** Databases that a list has had. Only a list makes the collection follow them again. */
@@ -22,8 +24,9 @@ export class CollectionSync {
   #hasList = false;
 
   constructor(source: CollectionSource, port: SyncPort) {
-    this.#source = source;
+    this.source = source;
     this.#port = port;
+    syncByCollection.set(port.collection, this);
     this.#start();
   }
 
@@ -46,7 +49,7 @@ export class CollectionSync {
   }
 
   #start(): void {
-    const { shared } = this.#source;
+    const { shared } = this.source;
     this.#hasList = !shared;
     if (shared) this.#failWith(this.#followList(shared(this.#running.signal), this.#running.signal));
     else this.#follow(undefined);
@@ -70,7 +73,7 @@ export class CollectionSync {
   #follow(name: string | undefined): FollowedDatabase {
     let database = this.#databases.get(name);
     if (!database) {
-      database = new FollowedDatabase(this.#source, name, (changes) => this.#publish(changes));
+      database = new FollowedDatabase(this.source, name, (changes) => this.#publish(changes));
       this.#databases.set(name, database);
       this.#failWith(database.follow());
     }

@@ -15,15 +15,27 @@ import {
   type CollectionSource,
   keyOfCollectionRow,
 } from './collection-source.ts';
-import { collectionRowOf, isEqualAsJson, type WrittenRow } from './row-mutations.ts';
+import { isEqualAsJson } from './row-mutations.ts';
 
 export type CollectionRowChange = ChangeMessageOrDeleteKeyMessage<AnyCollectionRow, string>;
+
+/** A deletion has neither revision. */
+export interface WrittenRow {
+  readonly id: string;
+  /** The row that the app has changed. */
+  readonly original: object;
+  readonly rev?: string | undefined;
+  /** A transaction does not tell its revisions. Its database has one line of them, so any later one than this has the write. */
+  readonly replacedRev?: string;
+}
 
 interface AwaitedWrite extends WrittenRow {
   /** Also those of the document's earlier writes. */
   readonly resolvers: readonly (() => void)[];
 }
 
+/** The rows that queries have given, unlike optimistic ones. */
+const queriedRows = new WeakSet<object>();
 const revisionWaitMs = 500;
 const deniedRetryMs = 1_000;
 
@@ -137,7 +149,8 @@ export class FollowedDatabase {
     for (const document of documents) {
       let shown = before.get(document._id);
       if (shown?.document !== document) {
-        const row = collectionRowOf(document, this.#name);
+        const row: AnyCollectionRow = { ...document, ...(this.#name !== undefined && { _database: this.#name }) };
+        queriedRows.add(row);
         if (shown?.row._rev === row._rev && isEqualAsJson(shown!.row, row)) shown!.document = document;
         else {
           changes.push({ type: shown ? 'update' : 'insert', value: row });
@@ -151,9 +164,11 @@ export class FollowedDatabase {
     return changes;
   }
 
-  #has({ id, rev, wasInResult }: WrittenRow): boolean {
-    const shown = this.#shown.get(id);
-    return shown ? shown.row._rev === rev : wasInResult;
+  #has({ id, original, replacedRev, rev }: WrittenRow): boolean {
+    const shownRev = this.#shown.get(id)?.document._rev;
+    // A query had the row before this write, so a result without the row is a later one.
+    if (shownRev === undefined) return queriedRows.has(original);
+    return replacedRev ? Number.parseInt(shownRev, 10) > Number.parseInt(replacedRev, 10) : shownRev === rev;
   }
 
   #release({ id, resolvers }: AwaitedWrite): void {

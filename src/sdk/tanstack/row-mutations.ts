@@ -1,26 +1,21 @@
 /**
- * Writes an insert, update or delete of a TanStack DB collection to its database, for `tercet/tanstack`.
+ * Turns an insert, update or delete of a TanStack DB collection into the next form of its document, for store-transaction.ts.
  *
  * An update gives new values, which the app has computed from the row that it saw. That row may be old, or optimistic. So the update
- * must start from a document whose changed fields have the values of that row:
+ * is written only if the fields that it changes still have the values of that row:
  *
  *     row {votes: 1} → {votes: 2}     stored {votes: 1}     is written
- *                                     stored {votes: 6}     a device saves from an earlier document with 1, and its rules merge
+ *                                     stored {votes: 6}     a device merges by its rules if it can
  *                                                           the client has no rules, and refuses
  */
 
 import type { PendingMutation, VirtualRowProps } from '@tanstack/db';
 import type { Doc } from '../client/client.ts';
 import { ConflictError, invalidCallError } from '../client/client-errors.ts';
-import type { AnyCollectionRow, CollectionDatabase } from './collection-source.ts';
+import type { MergeOutdatedEdit } from '../client/documents/update-all.ts';
+import type { AnyCollectionRow } from './collection-source.ts';
 
-export interface WrittenRow {
-  readonly id: string;
-  /** Undefined for a deletion. */
-  readonly rev: string | undefined;
-  /** The query had the row before this write, so a result without the row is a later one. */
-  readonly wasInResult: boolean;
-}
+export type RowMutation = PendingMutation<AnyCollectionRow>;
 
 type Fields = Record<string, unknown>;
 
@@ -34,57 +29,47 @@ const unstoredFields: Record<keyof VirtualRowProps | '_database' | '_rev', true>
   _rev: true,
 };
 
-/** The document of each row that a query has given. A device recognises that very object in `save`. */
-const documentByRow = new WeakMap<object, Doc<object>>();
-/** For each optimistic row, the documents that its writes have read and made, the latest first. */
-const basesByRow = new WeakMap<object, Doc<object>[]>();
-const basesMax = 8;
+/** For each row, the changes of its updates on a device. An update that is not optimistic leaves the row as it was. */
+const changesByRow = new WeakMap<object, Fields[]>();
 
-export function collectionRowOf(document: Doc<object>, database: string | undefined): AnyCollectionRow {
-  const row = { ...document, ...(database !== undefined && { _database: database }) };
-  documentByRow.set(row, document);
-  return row;
+/**
+ * The document to write, with `_deleted` for a deletion. Undefined: it is deleted already.
+ * @throws ConflictError
+ */
+export function documentAfterMutation(
+  { changes, modified, original, type }: RowMutation,
+  now: Doc<object> | undefined,
+  merge?: MergeOutdatedEdit,
+): object | undefined {
+  const conflict = (what: string) => new ConflictError(409, 'conflict', `"${modified._id}" ${what}.`, 'did_not_happen');
+  if (type === 'delete') return now && { _id: now._id, _rev: now._rev, _deleted: true };
+  if (type === 'insert') {
+    if (now) throw conflict('exists');
+    return storedFieldsOf(modified);
+  }
+  const fields = storedFieldsOf(changes);
+  const names = Object.keys(fields);
+  const special = names.find((name) => name.startsWith('_'));
+  if (special) throw invalidCallError(`An update of a collection cannot change "${special}".`);
+  if (!now) throw conflict('is deleted');
+  const seen = { ...storedFieldsOf(original), ...(merge && takeOverOwnValues(original, fields, now)) };
+  const outdated = names.filter((name) => !isEqualAsJson((now as Fields)[name], seen[name]));
+  if (outdated.length === 0) return { ...now, ...fields };
+  const merged = merge?.({ present: now, seen, wanted: { ...seen, ...fields } });
+  if (!merged) throw conflict(`has changed in ${outdated.join(' or ')} since the app read it`);
+  return merged;
 }
 
-/** Each kind of write runs in the database's `update`, which keeps the order of the calls for one document. */
-export async function writeRowMutation(
-  database: CollectionDatabase,
-  { changes, modified, original, type }: PendingMutation<AnyCollectionRow>,
-): Promise<WrittenRow> {
-  const id = modified._id;
-  const read = documentByRow.get(original);
-  const bases = basesByRow.get(original) ?? (read ? [read] : []);
-  if (type !== 'delete') basesByRow.set(modified, bases);
-  const fields = storedFieldsOf(type === 'insert' ? modified : changes);
-  const names = Object.keys(fields);
-  const special = type === 'update' && names.find((name) => name.startsWith('_'));
-  if (special) throw invalidCallError(`An update of a collection cannot change "${special}".`);
-  const isAsSeen = (document: object) =>
-    names.every((name) => isEqualAsJson((document as Fields)[name], (original as Fields)[name]));
-  const conflict = (what: string) => new ConflictError(409, 'conflict', `"${id}" ${what}.`, 'did_not_happen');
-  const remember = (...documents: Doc<object>[]) => {
-    bases.unshift(...documents);
-    bases.splice(basesMax);
-  };
-
-  let saved: Doc<object> | undefined;
-  const updated = await database.update(id, async (now) => {
-    if (type === 'delete') return void (now && (await database.remove(now)));
-    if (type === 'insert') {
-      if (now) throw conflict('exists');
-      return fields;
-    }
-    if (!now) throw conflict('is deleted');
-    const base = (database.save ? [now, ...bases] : [now]).find(isAsSeen);
-    if (!base) throw conflict(`has changed in ${names.join(' or ')} since the app read it`);
-    if (!database.save) return { ...now, ...fields };
-    saved = await database.save(base, fields);
-    // `saved` may have the changes of others too. The save of a copy goes on from this one.
-    remember(saved, { ...base, ...fields });
-    return undefined;
-  });
-  if (type === 'insert' && updated) remember(updated);
-  return { id, rev: type === 'delete' ? undefined : (saved ?? updated)?._rev, wasInResult: read !== undefined };
+/**
+ * The stored texts and flags that earlier updates of this row have set. The next update replaces them without a conflict. Numbers and
+ * lists are left out, because an update builds on their old values.
+ */
+function takeOverOwnValues(row: object, fields: Fields, now: object): Fields {
+  const earlier = changesByRow.get(row) ?? [];
+  changesByRow.set(row, [...earlier, fields]);
+  const isOwn = ([name, value]: [string, unknown]) =>
+    /string|boolean/.test(typeof value) && earlier.some((changes) => changes[name] === value);
+  return Object.fromEntries(Object.entries(now).filter(isOwn));
 }
 
 function storedFieldsOf(row: object): Fields {

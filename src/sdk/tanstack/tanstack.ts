@@ -3,14 +3,16 @@
  * databases of a template. It imports only the types of that library.
  */
 
-import type { CollectionConfig, PendingMutation } from '@tanstack/db';
+import type { CollectionConfig } from '@tanstack/db';
 import type { Database, Doc, Id, Query, Rev, TercetClient } from '../client/client.ts';
 import { invalidCallError } from '../client/client-errors.ts';
 import { parseSharedDatabaseName } from '../client/people/shared-database-names.ts';
 import type { DocumentTypeNarrowedByQuery, TypeCheckedQuery } from '../client/types/selector-types.ts';
 import { type AnyCollectionRow, type CollectionSource, keyOfCollectionRow } from './collection-source.ts';
 import { CollectionSync } from './collection-sync.ts';
-import { writeRowMutation } from './row-mutations.ts';
+import { storeTransaction } from './store-transaction.ts';
+
+export { storeTransaction };
 
 /** A document in a collection. A row that is being inserted has no `_rev` yet. */
 export type CollectionRow<Body> = Body & { readonly _id: Id; readonly _rev?: Rev } & Pick<Doc<object>, '_attachments'>;
@@ -56,17 +58,6 @@ export function tercetCollectionOptions(given: object, query: object = {}): unkn
   const source = sourceOf(given, query);
   let sync: CollectionSync | undefined;
 
-  /** TanStack DB drops the optimistic rows when this ends, so it waits until the collection has the stored ones. */
-  async function persist({ transaction }: { transaction: { mutations: readonly object[] } }): Promise<void> {
-    const writes = (transaction.mutations as PendingMutation<AnyCollectionRow>[]).map(async (mutation) => {
-      const { _database } = mutation.modified;
-      const name = source.shared && _database;
-      const written = await writeRowMutation(source.open(name), mutation);
-      await sync?.shown(name, written);
-    });
-    for (const outcome of await Promise.allSettled(writes)) if (outcome.status === 'rejected') throw outcome.reason;
-  }
-
   return {
     getKey({ _database, _id }) {
       if (typeof _id !== 'string') throw invalidCallError('A row needs a text as its "_id".');
@@ -82,9 +73,9 @@ export function tercetCollectionOptions(given: object, query: object = {}): unkn
         return () => started.close();
       },
     },
-    onInsert: persist,
-    onUpdate: persist,
-    onDelete: persist,
+    onInsert: storeTransaction,
+    onUpdate: storeTransaction,
+    onDelete: storeTransaction,
     utils: { error: () => sync?.error, retry: () => sync?.retry() },
   } satisfies TercetCollectionOptions<AnyCollectionRow>;
 }

@@ -1,9 +1,12 @@
 /**
  * An offline person votes and edits in a draft and a form, beside another device. A validation function refuses some of that, the
- * person goes on, and the app retries. Each vote must count once, on every side of a conflict.
+ * person goes on, and the app retries. Each vote must count once, on every side of a conflict. Then a collection of TanStack DB votes
+ * for two rows in each transaction.
  */
 
+import { createCollection } from '@tanstack/db';
 import { type DeviceDatabase, memoryStorage } from '../../../src/sdk/device/device.ts';
+import { tercetCollectionOptions } from '../../../src/sdk/tanstack/tanstack.ts';
 import { openVoter, type VotedCard } from '../../device/voter.ts';
 import { drawReplication, withFields } from '../layout.ts';
 import { tombstoneHorizonMs } from '../model/documents.ts';
@@ -70,11 +73,32 @@ export const step: Step = {
       });
     }
 
+    async function voteInTransactions(poll: DeviceDatabase<{ votes: number }>): Promise<void> {
+      const ids = ['left', 'right'];
+      const rows = createCollection({ ...tercetCollectionOptions(poll), gcTime: 0 });
+      await rows.preload();
+      await rows.insert(ids.map((_id) => ({ _id, votes: 0 }))).when('settled');
+      const transactions = [1, 2, 3].map(() =>
+        rows.update(ids, { optimistic: random.chance(0.5) }, (drafts) => {
+          for (const draft of drafts) draft.votes += 1;
+        }),
+      );
+      await Promise.all(transactions.map((each) => each.when('settled')));
+      await rows.cleanup();
+      await world.eventually('transactions are whole', async () => {
+        const counts = await Promise.all(
+          ids.map(async (id) => (await world.insist('admin', `GET /${name}/${id}`, undefined, 404)).json.votes),
+        );
+        return String(counts) === '3,3' ? undefined : `${name} has ${counts} votes after three transactions`;
+      });
+    }
+
     await withOwnDatabase(world, name, async () => {
       await world.insist('admin', `PUT /${name}`, { replication: { ...drawn, fields: { votes: 'counter' } } }, 412);
       await operator.untilCalm();
       await visitOther(other, (poll) => poll.put(blank));
       await visit(memoryStorage(), (cards) => vote(cards as DeviceDatabase<VotedCard>));
+      await visitOther(other, (poll) => voteInTransactions(poll as DeviceDatabase<{ votes: number }>));
     });
   },
 };

@@ -12,15 +12,21 @@ export class DocumentWriteQueue {
   /** The end of the last work for each key that has work under way. */
   readonly #tails = new Map<string, Promise<unknown>>();
 
-  run<Result>(key: string, left: CallOptionsWithDeadline, work: () => Promise<Result>): Promise<Result> {
+  /** Work with several keys waits for the earlier work of each. */
+  run<Result>(
+    given: string | readonly string[],
+    left: CallOptionsWithDeadline,
+    work: () => Promise<Result>,
+  ): Promise<Result> {
     if (isInWorkerd) return work();
     const tails = this.#tails;
-    const earlier = tails.get(key) ?? Promise.resolve();
+    const keys = [given].flat();
+    const earlier = Promise.all(keys.map((key) => tails.get(key)));
     const result = awaitWithDeadline(earlier, left).then(work);
-    const tail: Promise<unknown> = Promise.allSettled([earlier, result]).then(
-      () => tails.get(key) === tail && tails.delete(key),
-    );
-    tails.set(key, tail);
+    const tail: Promise<unknown> = Promise.allSettled([earlier, result]).then(() => {
+      for (const key of keys) if (tails.get(key) === tail) tails.delete(key);
+    });
+    for (const key of keys) tails.set(key, tail);
     return result;
   }
 }

@@ -7,6 +7,7 @@ import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
 import type { Database } from '../../client/client.ts';
 import { ConflictError, RequestError, toFailedBulkWriteOutcome } from '../../client/client-errors.ts';
 import { DocumentWriteQueue } from '../../client/documents/document-write-queue.ts';
+import type { UpdateAll } from '../../client/documents/update-all.ts';
 import { randomHex } from '../../client/ids/random-ids.ts';
 import { idAndRevisionOf } from '../../client/input/id-and-revision.ts';
 import { checkPatchIsJson, checkSpreadIsJson } from '../../client/input/json-checks.ts';
@@ -41,6 +42,7 @@ import { findDeviceDocuments, followDeviceQuery, listDeviceDocuments } from './q
 import { createDeviceIndex } from './query-table.ts';
 import { readDeviceDocument } from './read-document.ts';
 import type { DatabaseSharingCalls } from './sharing.ts';
+import { updateDeviceDocuments } from './update-documents.ts';
 import { type IncomingDocumentWrite, parseDocumentWrite, writeDeviceDocuments } from './writes.ts';
 
 type Calls<Body extends object> = Omit<Database<Body>, keyof DatabaseSharingCalls | 'name'>;
@@ -48,7 +50,7 @@ type Calls<Body extends object> = Omit<Database<Body>, keyof DatabaseSharingCall
 export function createDeviceDocumentCalls<Body extends object>(
   database: OpenedDeviceDatabase<Body>,
   view: DeviceDatabaseView,
-): Calls<Body> {
+): Calls<Body> & { readonly updateAll: UpdateAll } {
   const { selector } = view;
   const { strictness } = database;
   const writeQueue = new DocumentWriteQueue();
@@ -100,14 +102,21 @@ export function createDeviceDocumentCalls<Body extends object>(
    * The wait for a first sync comes before the queue, where it would use up the deadlines of later calls.
    * @param work also runs if the database was closed during the wait, so that no edit is lost. It then gets that error
    */
-  async function enqueue<Result>(id: string, call: Call, work: (closed: unknown) => Promise<Result>): Promise<Result> {
-    checkDeviceDocumentId(id);
+  async function enqueue<Result>(
+    ids: readonly string[],
+    call: Call,
+    work: (closed: unknown) => Promise<Result>,
+  ): Promise<Result> {
+    ids.forEach(checkDeviceDocumentId);
     checkDeviceCallOptions(call);
-    const closed = await waitForDocument(database, view, id, call).catch((error: unknown) => {
-      if (error instanceof RequestError && error.error === 'closed') return error;
-      throw error;
-    });
-    return writeQueue.run(id, { ...call, deadlineMs: call.deadlineMs ?? deviceDeadlineMsDefault }, () => work(closed));
+    const closed = await Promise.all(ids.map((id) => waitForDocument(database, view, id, call))).then(
+      () => undefined,
+      (error: unknown) => {
+        if (error instanceof RequestError && error.error === 'closed') return error;
+        throw error;
+      },
+    );
+    return writeQueue.run(ids, { ...call, deadlineMs: call.deadlineMs ?? deviceDeadlineMsDefault }, () => work(closed));
   }
 
   return {
@@ -150,7 +159,7 @@ export function createDeviceDocumentCalls<Body extends object>(
 
     update(id, change, options = {}) {
       const store = database.writer();
-      return enqueue(id, options, async (closed) => {
+      return enqueue([id], options, async (closed) => {
         for (;;) {
           checkDeviceCallOptions(options);
           const now = readDeviceDocument(database, await entryOf(id));
@@ -171,12 +180,17 @@ export function createDeviceDocumentCalls<Body extends object>(
       });
     },
 
+    async updateAll(ids, change) {
+      const store = database.writer();
+      return enqueue(ids, {}, () => updateDeviceDocuments({ database, prepare, store }, ids, change));
+    },
+
     async patch(id, given, options = {}) {
       checkDeviceDocumentId(id);
       checkPatchIsJson(given, strictness);
       const patch = rethrowAsRequestError(() => parsePatch(JSON.parse(JSON.stringify(given ?? null))));
       const store = database.writer();
-      return enqueue(id, options, async (closed) => {
+      return enqueue([id], options, async (closed) => {
         for (;;) {
           const [winner] = deviceEntryLiveLeaves(await entryOf(id));
           if (!winner) throw closed ?? documentNotFoundError(id);

@@ -75,10 +75,11 @@ export function parseDocumentWrite(document: New<object>, strictness: JsonStrict
   return { id, base, body, deleted: _deleted === true, attachments, isNew: !document._id };
 }
 
-/** Each document succeeds or fails alone. */
+/** Each document succeeds or fails alone. With `isAtomic`, one failure leaves all of them unwritten. */
 export async function writeDeviceDocuments(
   replica: DeviceReplica,
   documents: readonly IncomingDocumentWrite[],
+  isAtomic = false,
 ): Promise<Outcome[]> {
   const added: AttachmentStub[][] = [];
   for (const document of documents) added.push(await storeAttachmentContents(replica, document));
@@ -111,7 +112,7 @@ export async function writeDeviceDocuments(
       }
     };
     outcomes = documents.map((document, at) => write(document, added[at]!));
-    return { entries: [...changed.values()] };
+    return isAtomic && outcomes.some((each) => 'failure' in each) ? undefined : { entries: [...changed.values()] };
   });
   return outcomes;
 }
