@@ -35,14 +35,18 @@ async function change(name: string, fields: object): Promise<void> {
 }
 
 const step = fc.oneof(
-  { weight: 2, arbitrary: fc.record({ kind: fc.constant('make'), minutes: fc.constantFrom(10, 100) }) },
-  { weight: 3, arbitrary: fc.record({ kind: fc.constant('use'), age: fc.nat(2), twice: fc.boolean() }) },
-  fc.record({ kind: fc.constantFrom('new password', 'other field', 'wait') }),
+  { weight: 2, arbitrary: fc.record({ kind: fc.constant('make'), minutes: fc.constantFrom(10, 40) }) },
+  {
+    weight: 3,
+    arbitrary: fc.record({ kind: fc.constant('use'), age: fc.constantFrom(0, 0, 1, 2), twice: fc.boolean() }),
+  },
+  { weight: 2, arbitrary: fc.record({ kind: fc.constant('wait') }) },
+  fc.record({ kind: fc.constantFrom('new password', 'other field') }),
 );
 
 test('only the latest code works, once, in its time, and until the next password, which ends all logins', async () => {
   vi.useFakeTimers({ toFake: ['Date'], shouldAdvanceTime: true });
-  const property = fc.asyncProperty(fc.array(step, { minLength: 4, maxLength: 12 }), async (steps) => {
+  const property = fc.asyncProperty(fc.array(step, { minLength: 8, maxLength: 14 }), async (steps) => {
     const name = await newUser();
     const codes: string[] = [];
     let [password, minutesLeft] = ['first', 0];

@@ -91,7 +91,7 @@ test('`require_valid_user` refuses every anonymous request but those for signing
         passed.push(`${method} /${path}`);
     }
   expect(passed.join()).toBe(
-    'GET /,POST /_users,GET /_up,GET /_console,GET /_utils,GET /_session,POST /_session,DELETE /_session,GET /_calls,GET /livez,GET /readyz',
+    'GET /,POST /_users,GET /_up,GET /_console,GET /_utils,GET /_session,POST /_session,DELETE /_session,POST /_reset_password,GET /_calls,GET /livez,GET /readyz',
   );
   expect((await callOverSocket({ url: node }, 'GET /open/text'))?.status).toBe(401);
   expect((await callOverSocket({ url: node }, 'GET /open/text', undefined, loginOf('root')))?.status).toBe(200);

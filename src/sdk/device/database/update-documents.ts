@@ -25,8 +25,8 @@ export async function updateDeviceDocuments<Body extends object>(
   for (;;) {
     const replica = await database.loaded();
     const merge: MergeOutdatedEdit = (documents) => {
-      const [present, seen, wanted] = [documents.present, documents.seen, documents.wanted].map(
-        validateAndSerializeDocument,
+      const [present, seen, wanted] = [documents.present, documents.seen, documents.wanted].map((each) =>
+        validateAndSerializeDocument(each, each === documents.wanted ? database.strictness : undefined),
       ) as [string, string, string];
       const merged = mergeOutdatedEdit({ present, seen, wanted }, replica.writeContext());
       return merged && JSON.parse(merged);
@@ -36,12 +36,15 @@ export async function updateDeviceDocuments<Body extends object>(
       const next = change(now, at, merge);
       const isDeletion = next && '_deleted' in next && next._deleted;
       if (!next || (isDeletion && !now)) return [];
-      const write = parseDocumentWrite({
-        _attachments: isDeletion ? undefined : now?._attachments,
-        ...next,
-        _id: id,
-        _rev: now?._rev,
-      } as Doc<object>);
+      const write = parseDocumentWrite(
+        {
+          _attachments: isDeletion ? undefined : now?._attachments,
+          ...next,
+          _id: id,
+          _rev: now?._rev,
+        } as Doc<object>,
+        database.strictness,
+      );
       return prepare(
         isDeletion && now
           ? { ...write, sides: database.sideReads.sidesRemovedBy(id, now) }
