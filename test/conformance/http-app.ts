@@ -43,6 +43,7 @@ export interface TestAppOptions {
   readonly admins?: Readonly<Record<string, string>>;
   readonly cors?: CorsSettings | undefined;
   readonly limits?: Partial<HttpLimits>;
+  readonly keepAliveMs?: number;
   readonly replications?: Partial<ReplicatorService>;
   /** Default `n1`. */
   readonly name?: string;
@@ -157,6 +158,7 @@ export async function startTestApp(options: TestAppOptions = {}): Promise<TestAp
         return options.cors ?? readStoredCorsSettings(settings);
       },
       isCorsByOption: options.cors !== undefined,
+      keepAliveMs: options.keepAliveMs,
       limits: { ...limits, ...options.limits },
     },
     settings,

@@ -31,6 +31,15 @@ describe('defaults', () => {
   });
 });
 
+test.each([0, 4, 7.5, 86_401, Number.NaN, '620' as never])(
+  '%j is refused as the seconds of an idle connection',
+  (keepAliveSeconds) => {
+    expect(() => resolveNodeOptions({ dataDirectory: 'd', keepAliveSeconds })).toThrow(
+      '--keep-alive-seconds must be a whole number from 5',
+    );
+  },
+);
+
 test.each(['mesh', 'star', 'star:', ''])('%j is no topology', (text) => {
   const topology = text as 'ring';
   expect(() => resolveNodeOptions({ ...minimal, topology })).toThrow('use all, ring, or star:REGION (--topology)');

@@ -160,6 +160,9 @@ export const adjustableLimitNames = [
 /** Reads and writes wait this long for a leader. An election takes a second or two, even if it needs a second vote. */
 export const leaderWaitTimeoutMs = 5_000;
 
+/** Longer than the 60 seconds for which nginx and many load balancers keep an idle connection. */
+export const httpKeepAliveMsDefault = 75_000;
+
 /** Deeper JSON would overflow the stack of the functions that walk through it, whatever an operator allows. */
 export const jsonDepthHardMax = 1_000;
 
@@ -280,6 +283,8 @@ export interface NodeOptions extends PerUserDatabaseOptions {
   readonly console?: boolean;
   /** How long a signed-in user may be idle. Equal on all nodes. Default 1440, a day. */
   readonly sessionMinutes?: number;
+  /** How long a connection stays open without a request. It must be longer than a proxy keeps idle connections. Default 75. */
+  readonly keepAliveSeconds?: number;
   /** The bytes of replaced revisions that all databases of this node may keep together. Default 256,000,000. */
   readonly oldRevisionsBytesMax?: number;
   /** Where the contents of attachments above 256 KiB live: `s3://BUCKET/PREFIX`. Equal on all nodes. Default: on the disks. */
@@ -361,6 +366,7 @@ export interface NodeSettings {
   readonly corsOrigins: readonly string[];
   readonly hasConsole: boolean;
   readonly sessionMs: number;
+  readonly keepAliveMs: number;
   readonly oldRevisionsBytesMax: number;
   readonly attachments: string | undefined;
   /** As given. objects/open-object-store.ts checks them. */
@@ -391,6 +397,9 @@ export const pbkdf2IterationsMax = 5_000_000;
 /** With a smaller budget, nearly every write would be followed by a compaction. */
 const oldRevisionsBytesMin = 10_000;
 const sessionMinutesMax = 366 * 24 * 60;
+/** Clients give an idle connection up a few seconds before its time, so a shorter time would keep none. */
+const keepAliveSecondsMin = 5;
+const keepAliveSecondsMax = 86_400;
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$/;
 
 /** The compiler keeps this list complete. */
@@ -406,6 +415,7 @@ const optionNames: Readonly<Record<Exclude<keyof OpenOptions, keyof PerUserDatab
   endLogins: true,
   followerWrites: true,
   join: true,
+  keepAliveSeconds: true,
   leaderChoice: true,
   limits: true,
   listen: true,
@@ -474,6 +484,7 @@ export function resolveNodeOptions(options: OpenOptions): NodeSettings {
     corsOrigins: (options.corsOrigins ?? []).map(parseCorsOrigin),
     hasConsole: options.console ?? true,
     sessionMs: sessionMs(options.sessionMinutes ?? 24 * 60),
+    keepAliveMs: keepAliveMs(options.keepAliveSeconds ?? httpKeepAliveMsDefault / 1_000),
     oldRevisionsBytesMax: oldRevisionsBytesMax(options.oldRevisionsBytesMax ?? 256_000_000),
     attachments: options.attachments,
     s3: options.s3 ?? {},
@@ -689,6 +700,14 @@ function oldRevisionsBytesMax(bytes: number): number {
 function sessionMs(minutes: number): number {
   if (minutes >= 1 && minutes <= sessionMinutesMax) return minutes * 60_000;
   throw new OptionsError(`--session-minutes must be a number from 1 to ${sessionMinutesMax}, a year.`);
+}
+
+function keepAliveMs(seconds: number): number {
+  if (Number.isInteger(seconds) && seconds >= keepAliveSecondsMin && seconds <= keepAliveSecondsMax)
+    return seconds * 1_000;
+  throw new OptionsError(
+    `--keep-alive-seconds must be a whole number from ${keepAliveSecondsMin} to ${keepAliveSecondsMax}, a day.`,
+  );
 }
 
 /** The form in which browsers send `Origin`: `https://app.example.com`, `app://obsidian.md`. @throws OptionsError */

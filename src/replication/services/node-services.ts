@@ -565,6 +565,8 @@ export interface HttpSettings {
   readonly isCorsByOption?: boolean;
   /** Where the files of the console are. Undefined: the node offers no console. */
   readonly consoleDirectory?: string | undefined;
+  /** How long a connection stays open without a request. Undefined: the default of config.ts. */
+  readonly keepAliveMs?: number | undefined;
   /** Limits that replace those of config.ts, for tests and operators. */
   readonly limits: HttpLimits;
 }

@@ -63,6 +63,7 @@ export function createNodeHttpApp(
       },
       isCorsByOption: cors !== undefined,
       consoleDirectory: settings.hasConsole ? join(packageDirectory, 'dist', 'console') : undefined,
+      keepAliveMs: settings.keepAliveMs,
       limits: settings.limits,
     },
     settings: written,

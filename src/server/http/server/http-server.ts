@@ -10,6 +10,7 @@
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { type AddressInfo, type Server as Listener, Socket } from 'node:net';
+import { httpKeepAliveMsDefault } from '../../../core/config/config.ts';
 import { failure } from '../../../core/errors/errors.ts';
 import {
   isEventLoopLagging,
@@ -29,7 +30,7 @@ import { countHttpRequest, incrementLimitRefusals } from '../exchange/http-count
 import type { ClientSocket } from '../memory/client-socket.ts';
 import { endSocketWithError, invalidHttpError, respondToHttpParseError } from './client-errors.ts';
 import { leaderForwardHeaderBytesMax } from './header-size.ts';
-import { httpKeepAliveMs, IdleConnectionTimeouts } from './idle-timeouts.ts';
+import { IdleConnectionTimeouts } from './idle-timeouts.ts';
 import { createTcpListener } from './listener.ts';
 import { requestedProtocolUpgrade } from './upgrades.ts';
 
@@ -50,9 +51,10 @@ export class HttpServer {
   constructor(shared: HttpServerState, handle: Handler) {
     const { responseMemory, counters, endWithClient, services, connectionLimiter } = shared;
     const { headerBytesMax, headerTimeMsMax } = services.http.limits;
+    const { keepAliveMs = httpKeepAliveMsDefault } = services.http;
     this.#shared = shared;
     this.#handle = handle;
-    this.#timeouts = new IdleConnectionTimeouts(services.clock, headerTimeMsMax);
+    this.#timeouts = new IdleConnectionTimeouts(services.clock, { headerTimeMsMax, keepAliveMs });
     this.#connectionHooks = {
       tenantOf: (socket) => connectionLimiter.tenantOf(socket),
       onHeld: (socket, bytes) => responseMemory.holdUnread(socket, bytes),
@@ -66,7 +68,8 @@ export class HttpServer {
       // idle-timeouts.ts watches heads. request-body.ts watches bodies, because it can tell a slow sender from a large attachment.
       headersTimeout: 0,
       requestTimeout: 0,
-      keepAliveTimeout: httpKeepAliveMs,
+      // This only announces the time, in the header `Keep-Alive`.
+      keepAliveTimeout: keepAliveMs,
       // Node's own answer to a request without a Host header would have no body.
       requireHostHeader: false,
     });

@@ -1,6 +1,6 @@
 /**
  * Closes the HTTP server's connections that have no open request: after `headerTimeMsMax` if a request's head is due,
- * and otherwise after {@link httpKeepAliveMs}. Node does this only for a server with a port of its own.
+ * and otherwise after `keepAliveMs`. Node does this only for a server with a port of its own.
  */
 
 import { failure } from '../../../core/errors/errors.ts';
@@ -10,7 +10,6 @@ import type { ClientConnection } from '../exchange/client-connection.ts';
 import type { HttpRequestAndResponse } from '../memory/client-socket.ts';
 import { endSocketWithError } from './client-errors.ts';
 
-export const httpKeepAliveMs = 75_000;
 /** A request that was sent at the last moment which the answer named is still on its way then. */
 const lateRequestMs = 1_000;
 
@@ -24,12 +23,14 @@ interface Wait {
 export class IdleConnectionTimeouts {
   readonly #clock: Clock;
   readonly #headerTimeMsMax: number;
+  readonly #keepAliveMs: number;
   readonly #waits = new Map<ClientConnection, Wait>();
   readonly #ticker: Ticker;
 
-  constructor(clock: Clock, headerTimeMsMax: number) {
+  constructor(clock: Clock, { headerTimeMsMax, keepAliveMs }: Record<'headerTimeMsMax' | 'keepAliveMs', number>) {
     this.#clock = clock;
     this.#headerTimeMsMax = headerTimeMsMax;
+    this.#keepAliveMs = keepAliveMs;
     this.#ticker = new Ticker(clock, Math.min(1_000, Math.ceil(headerTimeMsMax / 4)), () => this.#checkTimeouts());
   }
 
@@ -68,6 +69,6 @@ export class IdleConnectionTimeouts {
     const state = open !== undefined ? 'answering' : isInHead || latest === undefined ? 'head' : 'idle';
     if (state !== wait.state || latest !== wait.latest) Object.assign(wait, { latest, state, sinceMs: nowMs });
     if (state === 'answering') return false;
-    return nowMs - wait.sinceMs > (state === 'head' ? this.#headerTimeMsMax : httpKeepAliveMs + lateRequestMs);
+    return nowMs - wait.sinceMs > (state === 'head' ? this.#headerTimeMsMax : this.#keepAliveMs + lateRequestMs);
   }
 }

@@ -17,7 +17,6 @@ import type { HttpExchange } from '../exchange/exchange.ts';
 import type { SocketCallTransport } from '../exchange/socket-call.ts';
 import { SocketCall } from '../exchange/socket-call.ts';
 import type { ClientSocket } from '../memory/client-socket.ts';
-import { httpKeepAliveMs } from '../server/idle-timeouts.ts';
 import { dispatchSocketCall } from './call-dispatch.ts';
 import { joinSocketAnswerPieces, parseSocketCallRecords } from './call-records.ts';
 
@@ -29,6 +28,7 @@ const callOverheadBytes = 4_096;
 const unreadBytesMax = 262_144;
 /** A frozen client never confirms the close frame. */
 const closeMsMax = 500;
+const idleMsMax = 75_000;
 const invalidMessageCode = 1_008;
 
 export class CallConnection implements SocketCallTransport {
@@ -54,7 +54,7 @@ export class CallConnection implements SocketCallTransport {
     this.#socket = clientConnectionOf(upgrade.request);
     this.#tenant = upgrade.tenant;
     this.#progressAtMs = clock.monotonic();
-    this.#cancelTimer = clock.after(httpKeepAliveMs, () => this.#closeIfIdle());
+    this.#cancelTimer = clock.after(idleMsMax, () => this.#closeIfIdle());
     webSocket.on('message', (message: Buffer) => this.#receive(message));
     webSocket.on('ping', (data) => {
       webSocket.pong(data, false, this.#onSent);
@@ -179,8 +179,8 @@ export class CallConnection implements SocketCallTransport {
   #closeIfIdle(): void {
     const { clock } = this.upgrade.services;
     const idleMs = this.#isAnswering ? 0 : clock.monotonic() - this.#progressAtMs;
-    if (idleMs >= httpKeepAliveMs) this.drain();
-    else this.#cancelTimer = clock.after(httpKeepAliveMs - idleMs, () => this.#closeIfIdle());
+    if (idleMs >= idleMsMax) this.drain();
+    else this.#cancelTimer = clock.after(idleMsMax - idleMs, () => this.#closeIfIdle());
   }
 
   #close(code: number, reason?: string): void {

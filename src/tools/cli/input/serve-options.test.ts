@@ -44,6 +44,7 @@ test('every flag has its environment variable and its key in the config file, an
     'tls-ca': 'ca.pem',
     'tls-optional': 'on',
     'cors-origins': 'http://a,http://b',
+    'keep-alive-seconds': '620',
     'session-minutes': '30',
     'old-revisions-bytes-max': '1000000',
     attachments: 's3://files/app',

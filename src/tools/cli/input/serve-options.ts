@@ -90,6 +90,10 @@ export const serveSettingFlags = {
     help: 'Origins whose pages may call this node from a browser: https://app.example.com,\napp://obsidian.md, loopback for the pages of this machine, * for all.',
   },
   console: { value: 'on/off', help: 'off: no web console at /_console/ (default on).' },
+  'keep-alive-seconds': {
+    value: 'SECONDS',
+    help: 'How long a connection stays open without a request (default 75). Choose more than\nthe time for which a proxy keeps idle connections.',
+  },
   'session-minutes': {
     value: 'MINUTES',
     help: 'How long a signed-in user may be idle (default 1440, a day). The same on\nall nodes.',
@@ -209,6 +213,7 @@ function toOptions(
     tlsOptional: onOff('tls-optional'),
     corsOrigins: settings['cors-origins'] && splitList(settings['cors-origins'].join(',')),
     console: onOff('console'),
+    keepAliveSeconds: one('keep-alive-seconds') && Number(one('keep-alive-seconds')),
     sessionMinutes: one('session-minutes') && Number(one('session-minutes')),
     oldRevisionsBytesMax: readBytes('old-revisions-bytes-max', one('old-revisions-bytes-max')),
     attachments: one('attachments'),
@@ -298,7 +303,7 @@ function fileValue(key: string, value: unknown): readonly string[] {
   if (key === 'peers' && isJsonObject(value))
     return Object.entries(value).map(([name, url]) => `${name}=${String(url)}`);
   if (key === 'providers' && typeof value !== 'string') return [JSON.stringify(value)];
-  if ((key === 'session-minutes' || key.endsWith('-bytes-max')) && typeof value === 'number') return [String(value)];
+  if (/-(minutes|seconds|bytes-max)$/.test(key) && typeof value === 'number') return [String(value)];
   const list = Array.isArray(value) ? value : [value];
   if (!list.every((item) => typeof item === 'string')) {
     throw new OptionsError(`The config key "${key}" must be a string, or a list of strings where several make sense.`);
