@@ -20,6 +20,7 @@ import { DatabaseUpdatesFeed } from './exchange/database-updates-feed.ts';
 import { HttpExchange, type HttpExchangeOptions, type HttpServerState } from './exchange/exchange.ts';
 import { createRequestForwarder } from './exchange/forwarder.ts';
 import { createHttpCounters, incrementLimitRefusals } from './exchange/http-counters.ts';
+import { PausedTemplateWatches } from './exchange/paused-template-watches.ts';
 import { createSlowBodyWatchdog } from './exchange/request-body.ts';
 import { respondToThrownError } from './exchange/respond.ts';
 import { RequestBodyMemoryLimiter } from './memory/body-memory.ts';
@@ -87,6 +88,7 @@ export function createHttpApp(services: NodeServices): HttpApp {
   const shared: HttpServerState = {
     connections,
     callConnections: new Set(),
+    templateWatches: new PausedTemplateWatches(services),
     connectionLimiter,
     services,
     counters,
@@ -121,6 +123,7 @@ export function createHttpApp(services: NodeServices): HttpApp {
       bodyWatchdog.close();
       updates.close();
       shared.grants.close();
+      shared.templateWatches.close();
       for (const connection of shared.callConnections) connection.drain();
       const closed = server.close();
       for (const feed of shared.feeds.keys()) feed.destroy();

@@ -3,7 +3,7 @@
  * The connection has no queue. However slowly the client reads, the node keeps one name for each database.
  *
  * A batch does not restart the feed's `timeout`. A client that gets only batches makes no other request, and the next connection
- * renews its session and finds a node that is cut off.
+ * renews its session and finds a node that is cut off. A long poll gets only names, and ends after the first ones.
  */
 
 import { assert, TercetError } from '../../core/errors/errors.ts';
@@ -18,13 +18,13 @@ import type { HttpExchange } from '../http/exchange/exchange.ts';
 import type { ChangesFeedResponse } from '../http/feeds/feed.ts';
 import { hasDatabaseAccessLevel } from '../http/request/access-control.ts';
 import type { BatchConnection } from './broadcast/change-stream.ts';
+import { addLongPollEnd } from './long-poll.ts';
 import { announcedCursorsOf } from './name-cursors.ts';
+import { NewsPoll, nonOwnerNotifyMs } from './news-poll.ts';
 import { type NewsRequest, sharedListName } from './news-request.ts';
 
 /** Changes within this time share a name. */
 const gatherMs = 10;
-/** A node without a replica hears of no changes, so it names the database at this pace. */
-const nonOwnerNotifyMs = 500;
 
 export class NewsConnection implements BatchConnection {
   readonly #exchange: HttpExchange;
@@ -35,6 +35,9 @@ export class NewsConnection implements BatchConnection {
   readonly #changed = new Set<string>();
   readonly #elsewhere = new Set<string>();
   readonly #ticker: Ticker;
+  /** Undefined for a stream. */
+  readonly #poll: NewsPoll | undefined;
+  #hasNamed = false;
   /** After this time the credentials of the request do not count for batches. Undefined: they do not expire. */
   #loginEndMs: number | undefined;
   readonly #stopWatchingSignOuts: (() => void) | undefined;
@@ -42,11 +45,12 @@ export class NewsConnection implements BatchConnection {
   /** The results of earlier checks: the account after so many changes of rights, and the `_security` objects that let it read. */
   #checked: { changes: number; readonly principal: Principal; readonly allowed: WeakSet<SecurityObject> } | undefined;
 
-  constructor(exchange: HttpExchange, feed: ChangesFeedResponse, { names, topics }: NewsRequest) {
+  constructor(exchange: HttpExchange, feed: ChangesFeedResponse, { continuation, names, topics }: NewsRequest) {
     const { principal, services } = exchange;
     this.#exchange = exchange;
     this.#feed = feed;
     this.#topics = topics;
+    this.#poll = continuation === undefined ? undefined : new NewsPoll(exchange, continuation, names.length);
     this.#ticker = new Ticker(services.clock, nonOwnerNotifyMs, () => {
       this.#elsewhere.forEach(this.notify);
       return 'again';
@@ -106,7 +110,13 @@ export class NewsConnection implements BatchConnection {
     return true;
   }
 
+  /** Whether a former poll has told of the database's present state. A client that may read nothing must not poll in silence. */
+  hasTold(name: string): boolean {
+    return this.#poll?.record(name, this.#readable.has(name)) === false && this.#readable.size > 0;
+  }
+
   addName(name: string): void {
+    this.#hasNamed = true;
     const topics = this.#readable.has(name) ? this.#topics.get(name) : undefined;
     const cursors = topics && announcedCursorsOf(this.#exchange.services, name, topics);
     this.#feed.row(null, JSON.stringify({ db_name: name, cursors } satisfies NameLine));
@@ -114,7 +124,7 @@ export class NewsConnection implements BatchConnection {
 
   /** Ends the answer when the feed's time is over. A client that may read nothing gets no lasting connection. */
   async sendNamesUntilEnd(): Promise<void> {
-    while (this.#readable.size > 0 && !this.#feed.waitSignal.aborted) {
+    while (this.#readable.size > 0 && !this.#feed.waitSignal.aborted && !(this.#poll && this.#hasNamed)) {
       await new Promise<void>((resolve) => {
         this.#wake = () => {
           this.#wake = undefined;
@@ -127,12 +137,14 @@ export class NewsConnection implements BatchConnection {
         // A client that has lost the database gets one last line, and learns the cause when it reads.
         if (this.#mayRead(name)) this.#recordReadable(name);
         else if (!this.#readable.delete(name)) continue;
+        this.#poll?.record(name, this.#readable.has(name));
         this.addName(name);
       }
       this.#changed.clear();
       await this.#feed.flush();
       await sleepOnClock(this.#exchange.services.clock, gatherMs);
     }
+    if (this.#poll) addLongPollEnd(this.#exchange, this.#feed, this.#poll.continuation);
     this.#feed.stream.end();
   }
 

@@ -8,19 +8,19 @@
  * strategy apply as always. With `subscriptions`, a client gets the changes themselves where the node can send them (broadcast/).
  *
  * The name `_shared` stands for the user's list of shared databases. A device with many databases sends its `positions` from `_sync`,
- * and gets no first line for a database in which it has read everything.
+ * and gets no first line for a database in which it has read everything. A long poll leaves out those that the former poll has told of.
  */
 
 import { isDeepStrictEqual } from 'node:util';
 import { failure, TercetError } from '../../core/errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../core/runtime/time-slices.ts';
 import type { HttpExchange } from '../http/exchange/exchange.ts';
-import { startFeedResponse } from '../http/feeds/feed.ts';
 import { appVersionMinOf } from '../http/request/retired-apps.ts';
 import { watchAccessChanges } from '../http/request/revoke-open-requests.ts';
 import { ownJsonField } from '../operations/json-arguments.ts';
 import { subscribeToChanges } from './broadcast/database-broadcast.ts';
 import { sendFirstBatches } from './broadcast/first-batches.ts';
+import { startStreamOrLongPoll } from './long-poll.ts';
 import { NewsConnection } from './news-connection.ts';
 import { type NewsRequest, readNewsRequest, sharedListName } from './news-request.ts';
 import { initialSyncPosition, isSyncPositionCaughtUp, type StreamTopic, syncEpochOf } from './sync-position.ts';
@@ -41,13 +41,16 @@ export async function handleMultiDatabaseChangeFeed(exchange: HttpExchange): Pro
 
 /** A function of its own, so that the open connection does not keep the request's body in memory. */
 async function openConnection(exchange: HttpExchange, stops: (() => void)[]): Promise<NewsConnection | undefined> {
-  const { query, services, shared } = exchange;
+  const { services, shared } = exchange;
   const request = await readNewsRequest(exchange);
   const isInTouch = await hasLeaders(exchange);
-  const positions = isInTouch ? request.positions : {};
+  const isPoll = request.continuation !== undefined;
+  const lacksSetting =
+    request.appVersionMin !== undefined && request.appVersionMin !== (appVersionMinOf(exchange) ?? 0);
+  const positions = isInTouch && !(isPoll && lacksSetting) ? request.positions : {};
   if (services.cluster?.hasDocuments() === false)
     throw failure('not_implemented', 'This node is a witness and hears of no changes: ask another node.');
-  const feed = startFeedResponse(exchange, new Map([...query, ['feed', 'continuous']]));
+  const feed = startStreamOrLongPoll(exchange);
   if (feed === undefined) return undefined;
   const connection = new NewsConnection(exchange, feed, request);
   stops.push(connection.close.bind(connection), watchRights(exchange, connection, request.names));
@@ -55,19 +58,19 @@ async function openConnection(exchange: HttpExchange, stops: (() => void)[]): Pr
   if (bytes > freeBytesMax) stops.push(shared.responseMemory.keep(exchange.request.socket, bytes));
   feed.open();
   // A name without cursors makes the device pull, and so learn the present setting.
-  if (request.appVersionMin !== undefined && request.appVersionMin !== (appVersionMinOf(exchange) ?? 0))
-    for (const name of request.names) feed.row(null, JSON.stringify({ db_name: name }));
+  if (lacksSetting && !isPoll) for (const name of request.names) feed.row(null, JSON.stringify({ db_name: name }));
   for (const name of request.names) {
     const topics = connection.hasLoginEnded ? undefined : request.topics.get(name);
-    if (topics === undefined) stops.push(shared.updates.watch(name, connection.notify));
+    if (topics === undefined || isPoll) stops.push(shared.updates.watch(name, connection.notify));
     else for (const [index, topic] of topics) stops.push(subscribeToChanges(shared, topic, connection, index));
     // A database may have changed or gone before this request. The lines tell no secret, because every unreadable name gets one.
     const position = connection.isReaderOf(name) ? ownJsonField(positions, name) : undefined;
-    const hasBegun =
-      isInTouch && request.wantsFirstBatches && topics && sendFirstBatches(services, connection, name, topics);
+    const hasBegun = isPoll
+      ? connection.hasTold(name)
+      : isInTouch && request.wantsFirstBatches && topics && sendFirstBatches(services, connection, name, topics);
     if (!hasBegun && (position === undefined || !hasReadAll(exchange, name, position, topics)))
       connection.addName(name);
-    if (position !== undefined || topics !== undefined) await yieldIfTimeSliceOver(exchange.tenant);
+    if (isPoll || position !== undefined || topics !== undefined) await yieldIfTimeSliceOver(exchange.tenant);
   }
   await feed.flush();
   return connection;

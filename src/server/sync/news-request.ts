@@ -7,6 +7,7 @@ import type { HttpExchange } from '../http/exchange/exchange.ts';
 import { readRequestBody } from '../http/exchange/request-body.ts';
 import { parseRequestJson } from '../http/input/request-json.ts';
 import { ownJsonField, requireJsonObject } from '../operations/json-arguments.ts';
+import { ownContinuationOf } from './long-poll.ts';
 import { type StreamTopic, streamTopicKeyOf } from './sync-position.ts';
 
 const databasesMax = 1_000;
@@ -29,6 +30,8 @@ export interface NewsRequest {
   readonly wantsFirstBatches: boolean;
   /** As the device's last pull has named it, or 0. Only a device with the option `app` sends it. */
   readonly appVersionMin: unknown;
+  /** Undefined for a stream. See news-poll.ts. */
+  readonly continuation: string | undefined;
 }
 
 /** @throws TercetError `bad_request`, `too_large` */
@@ -54,6 +57,7 @@ export async function readNewsRequest(exchange: HttpExchange): Promise<NewsReque
     topics: parseSubscriptions(subscriptions, names),
     wantsFirstBatches,
     appVersionMin,
+    continuation: ownContinuationOf(exchange, ownJsonField(body, 'continuations')),
   };
 }
 

@@ -138,7 +138,7 @@ export function streamNameOf(topic: StreamTopic, version: string): string {
   return digestOfJson([streamTopicKeyOf(topic), version]).slice(0, 12);
 }
 
-function digestOfJson(value: unknown): string {
+export function digestOfJson(value: unknown): string {
   return sha256Digest128(Buffer.from(JSON.stringify(value)));
 }
 

@@ -18,8 +18,11 @@ import type { TemplateLine } from '../../core/sync/template-lines.ts';
 import type { NodeServices } from '../../replication/services/node-services.ts';
 import type { TemplateDatabaseState, TemplateWatch } from '../../replication/services/template-updates.ts';
 import type { HttpExchange } from '../http/exchange/exchange.ts';
-import { type ChangesFeedResponse, startFeedResponse } from '../http/feeds/feed.ts';
+import type { ResumableTemplateWatch } from '../http/exchange/paused-template-watches.ts';
+import type { ChangesFeedResponse } from '../http/feeds/feed.ts';
+import { parseRequestJson } from '../http/input/request-json.ts';
 import { sessionIdentityOf } from '../http/request/session-consistency.ts';
+import { addLongPollEnd, ownContinuationOf, startStreamOrLongPoll } from './long-poll.ts';
 
 /** Changes within this time share a line. */
 const gatherMs = 10;
@@ -27,30 +30,46 @@ const gatherMs = 10;
 const checkMs = 1_000;
 
 export async function handleTemplateUpdates(exchange: HttpExchange): Promise<void> {
-  const { clock, templateUpdates } = exchange.services;
+  const { query, services, shared } = exchange;
   const template = await requireTemplate(exchange);
-  assert(templateUpdates !== undefined, 'a node that has templates can watch them');
-  const feed = startFeedResponse(exchange, new Map([...exchange.query, ['feed', 'continuous']]));
+  const continuations = Buffer.from(query.get('continuations') ?? '{}');
+  const continuation = ownContinuationOf(exchange, parseRequestJson(continuations, services.http.limits.jsonDepthMax));
+  const isPoll = continuation !== undefined;
+  const feed = startStreamOrLongPoll(exchange);
   if (feed === undefined) return;
-  let change = new AbortController();
-  const watch = templateUpdates.watch(template, () => change.abort());
-  feed.waitSignal.addEventListener('abort', () => change.abort());
+  const resumed = isPoll ? shared.templateWatches.resume(continuation, template) : undefined;
+  const watching = resumed ?? watchTemplate(services, template);
+  const { news, watch } = watching;
+  const wake = () => news.change.abort();
+  feed.waitSignal.addEventListener('abort', wake);
+  let isPaused = false;
   try {
     feed.open();
     for (let isFirst = true; isFirst || !feed.waitSignal.aborted; isFirst = false) {
-      change = new AbortController();
-      await sendChanged(exchange, feed, watch);
-      if (isFirst) feed.row(null, JSON.stringify({ kind: 'listed' } satisfies TemplateLine));
+      news.change = new AbortController();
+      const count = await sendChanged(exchange, feed, watch);
+      const hasListed = isFirst && resumed === undefined;
+      if (hasListed) feed.row(null, JSON.stringify({ kind: 'listed' } satisfies TemplateLine));
+      if (isPoll && (hasListed || count > 0)) break;
       await feed.flush();
-      await sleepOnClock(clock, gatherMs);
-      await sleepUnlessAborted(clock, checkMs, change.signal);
-      if (!feed.waitSignal.aborted) await requireLeaders(exchange.services);
+      await sleepOnClock(services.clock, gatherMs);
+      await sleepUnlessAborted(services.clock, checkMs, news.change.signal);
+      if (!feed.waitSignal.aborted) await requireLeaders(services);
     }
+    isPaused = isPoll;
+    if (isPoll) addLongPollEnd(exchange, feed, shared.templateWatches.pause(watching));
     feed.stream.end();
   } finally {
-    watch.close();
+    feed.waitSignal.removeEventListener('abort', wake);
+    if (!isPaused) watch.close();
     feed.release();
   }
+}
+
+function watchTemplate({ templateUpdates }: NodeServices, template: string): ResumableTemplateWatch {
+  assert(templateUpdates !== undefined, 'a node that has templates can watch them');
+  const news = { change: new AbortController() };
+  return { template, news, watch: templateUpdates.watch(template, () => news.change.abort()) };
 }
 
 /** @throws TercetError `bad_request`, `not_found`, `service_unavailable` */
@@ -77,12 +96,15 @@ async function requireLeaders({ cluster, region }: NodeServices): Promise<void> 
   }
 }
 
-async function sendChanged(exchange: HttpExchange, feed: ChangesFeedResponse, watch: TemplateWatch): Promise<void> {
-  for (const state of await watch.take()) {
+/** Resolves with the number of lines. */
+async function sendChanged(exchange: HttpExchange, feed: ChangesFeedResponse, watch: TemplateWatch): Promise<number> {
+  const states = await watch.take();
+  for (const state of states) {
     feed.row(null, JSON.stringify(lineOf(exchange.services, state)));
     if (feed.stream.isFull) await feed.flush();
     await yieldIfTimeSliceOver(exchange.tenant);
   }
+  return states.length;
 }
 
 function lineOf({ databases, node, sessions }: NodeServices, state: TemplateDatabaseState): TemplateLine {

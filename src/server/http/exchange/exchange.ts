@@ -38,6 +38,7 @@ import type { HttpCounters } from './http-counters.ts';
 import type { ParsedMemoryAdmitter } from './json-body.ts';
 import { documentBodyDepthMax, parsedMemoryAdmitter, parseJsonBody } from './json-body.ts';
 import { httpLimitsInForce } from './stored-http-settings.ts';
+import type { PausedTemplateWatches } from './paused-template-watches.ts';
 
 export interface HttpServerState {
   readonly services: NodeServices;
@@ -53,6 +54,7 @@ export interface HttpServerState {
   readonly compressors: CompressionLimiter;
   /** Live feeds, which have no end of their own, each with a function that ends it as if its time were over. */
   readonly feeds: Map<ServerResponse, () => void>;
+  readonly templateWatches: PausedTemplateWatches;
   /** The open WebSockets of `/_calls`. */
   readonly callConnections: Set<{ drain(): void }>;
   readonly connections: ConnectionDrainer;

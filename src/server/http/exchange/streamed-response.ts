@@ -73,6 +73,8 @@ export class StreamedResponse {
   readonly #settings: StreamedResponseOptions;
   /** A row may leave in several writes, and nothing else may be written between them. */
   isInsideRow = false;
+  /** Counts the writes of rows, so that a feed can tell when it is quiet. */
+  writeCount = 0;
   /** Complete pieces, which precede the content of the buffer. */
   #pieces: Uint8Array[] = [];
   #piecesBytes = 0;
@@ -144,7 +146,10 @@ export class StreamedResponse {
     this.#exchange.mustHaveClient();
     const { isFull } = this;
     const pieces = this.#take();
-    if (pieces.length > 0) this.#begin();
+    if (pieces.length > 0) {
+      this.#begin();
+      this.writeCount += 1;
+    }
     this.#isWaiting = true;
     const target = this.#gzip ?? response;
     const beside = source + heldBesideBytes + (this.#gzip === undefined ? 0 : gzipBytes);
@@ -182,6 +187,7 @@ export class StreamedResponse {
     request.socket.cork();
     for (const row of rows) response.write(row);
     request.socket.uncork();
+    this.writeCount += 1;
     if (response.writableNeedDrain) shared.responseMemory.watch(response);
     return true;
   }

@@ -16,16 +16,20 @@ import { queueForNextTimeSlice } from '../../../core/runtime/time-slices.ts';
 import { callAfterTokenExpiry } from '../../access/token-expiry.ts';
 import { clientDisconnectedError, type HttpExchange } from '../exchange/exchange.ts';
 import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';
-import { integerQueryParameter, type QueryParameters } from '../input/query-parameters.ts';
+import { booleanQueryParameter, integerQueryParameter, type QueryParameters } from '../input/query-parameters.ts';
 
 /** More frequent heartbeats have no use. */
 const heartbeatMsMin = 10;
+/** A feed that has sent nothing for this long gets its probe. */
+const probeQuietMs = 500;
 
 export type ChangesFeedMode = 'normal' | 'longpoll' | 'continuous' | 'eventsource';
 
 interface Timing {
   readonly heartbeatMs: number | undefined;
   readonly timeoutMs: number | undefined;
+  /** One more heartbeat as soon as the feed is quiet. A client that misses it is behind a proxy that holds answers back. */
+  readonly hasProbe?: boolean;
 }
 
 /** Undefined for HEAD, which is answered here. @throws TercetError for invalid parameters */
@@ -34,7 +38,7 @@ export function startFeedResponse(
   query: QueryParameters = exchange.query,
 ): ChangesFeedResponse | undefined {
   const kind = parseFeedMode(query.get('feed'));
-  const timing = timingOf(query);
+  const timing = { ...timingOf(query), hasProbe: booleanQueryParameter(query, 'probe') };
   const since = (kind === 'eventsource' ? exchange.header('last-event-id') : undefined) ?? query.get('last-event-id');
   const contentType = kind === 'eventsource' ? 'text/event-stream' : 'application/json';
   const hasHeartbeat = timing.heartbeatMs !== undefined;
@@ -91,6 +95,7 @@ export class ChangesFeedResponse {
   readonly #timing: Timing;
   readonly #stopWatching: () => void;
   #cancelHeartbeat: (() => void) | undefined;
+  #cancelProbe: (() => void) | undefined;
   #cancelTimeout: (() => void) | undefined;
   #cancelTokenEnd: (() => void) | undefined;
   #rows = 0;
@@ -162,6 +167,7 @@ export class ChangesFeedResponse {
     this.#cancelHeartbeat = undefined;
     this.#cancelTimeout?.();
     this.#cancelTimeout = undefined;
+    this.#cancelProbe?.();
     this.#cancelTokenEnd?.();
     this.#exchange.shared.feeds.delete(this.#exchange.response);
   }
@@ -183,6 +189,13 @@ export class ChangesFeedResponse {
     this.#cancelHeartbeat = this.#exchange.services.clock.after(heartbeatMs, () => this.#sendHeartbeat(heartbeatMs));
   }
 
+  #scheduleProbe(): void {
+    const { writeCount } = this.stream;
+    this.#cancelProbe = this.#exchange.services.clock.after(probeQuietMs, () =>
+      this.stream.writeCount === writeCount ? this.stream.heartbeat('\n') : this.#scheduleProbe(),
+    );
+  }
+
   /** Thousands of feeds may reach their end at the same moment. */
   readonly #endWait = (): void => queueForNextTimeSlice(this.#exchange.tenant, () => this.#waitAbort.abort());
 
@@ -201,6 +214,7 @@ export class ChangesFeedResponse {
     if (this.kind === 'normal') return;
     const { principal, response, services, shared } = this.#exchange;
     shared.feeds.set(response, this.#endWait);
+    if (this.#timing.hasProbe) this.#scheduleProbe();
     this.#cancelTokenEnd = callAfterTokenExpiry(services.clock, principal, this.#endWait);
     this.#exchange.endWithClient();
     if (shared.connections.isLeaving) this.#waitAbort.abort();
