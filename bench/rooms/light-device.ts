@@ -10,6 +10,7 @@ import type { ChangeBatch, StreamCursor } from '../../src/core/sync/change-batch
 import type { DocumentDelta } from '../../src/core/sync/document-delta.ts';
 import { ChangeNotificationStream } from '../../src/sdk/client/live/change-notification-stream.ts';
 import { readResponseText } from '../../src/sdk/client/requests/response-lines.ts';
+import { queryText } from '../../src/sdk/client/requests/url-paths.ts';
 import { documentOf } from '../delivery/content.ts';
 import { type HostAndPort, HttpConnection, requestText } from '../http-connection.ts';
 
@@ -69,11 +70,17 @@ export class LightDevice {
     const positions = () => ({ [database]: this.#position });
     await new Promise<void>((resolve, reject) => {
       const notifications = new ChangeNotificationStream({
-        async *open({ databases, subscriptions }, signal, read) {
-          const path = '/_news?heartbeat=20000&timeout=300000';
+        timing: { heartbeatMs: 20_000, pollMs: 20_000, renewalMs: 300_000 },
+        async *open({ databases, subscriptions }, signal, { continuations, query, read }) {
+          const path = `/_news${queryText({ ...query, timeout: 300_000 })}`;
           const headers = { 'content-type': 'application/json' };
           const sent = request({ ...pool.address, method: 'POST', path, headers, signal, agent: false });
-          const body = { databases, subscriptions: JSON.stringify(subscriptions), positions: positions() };
+          const body = {
+            databases,
+            continuations,
+            subscriptions: JSON.stringify(subscriptions),
+            positions: positions(),
+          };
           const [response] = await once(sent.end(JSON.stringify(body)), 'response');
           if (response.statusCode !== 200)
             throw new Error(`_news was answered ${response.statusCode}: ${await readResponseText(response)}`);

@@ -13,8 +13,8 @@ import type { Tab } from '../engines/engine.ts';
 import type { TestBrowser } from '../engines/engines.ts';
 
 const program = `
-  import { openDevice } from './src/sdk/device/device.ts';
-  const { name, node, own, plain, version } = Object.fromEntries(new URLSearchParams(location.search));
+  import { memoryStorage, openDevice } from './src/sdk/device/device.ts';
+  const { memory, name, node, own, plain, version } = Object.fromEntries(new URLSearchParams(location.search));
   for (const kind of ['error', 'unhandledrejection'])
     addEventListener(kind, (event) => fetch('/error', { method: 'POST', body: String(event.message ?? event.reason) }));
   if (plain) delete Navigator.prototype.locks, delete Crypto.prototype.subtle;
@@ -26,7 +26,7 @@ const program = `
     for (const end of ['abort', 'complete']) begun.addEventListener(end, () => (openTransactions -= 1));
     return begun;
   };
-  window.device = openDevice(node, { name, app: version && { name: 'shop', version: Number(version) } });
+  window.device = openDevice(node, { name, storage: memory && memoryStorage(), app: version && { name: 'shop', version: Number(version) } });
   window.openDevice = openDevice;
   window.otherNotes = () => openDevice(node, { name: 'other' }).database(name);
   window.notes = device.database(own ?? name);

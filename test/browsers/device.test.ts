@@ -333,6 +333,19 @@ describe.each(engines)('%s', (engine) => {
     }, 120_000);
 
   if (runsIn('chromium'))
+    it(`waits on one connection in ${tabCount} tabs that each have a storage in memory`, async () => {
+      const { remote, syncedTab } = await app('&memory=true');
+      const tabs: Tab[] = [];
+      while (tabs.length < tabCount) tabs.push(await syncedTab());
+      await tabs.at(-1)!.evaluate('notes.add({})');
+      for (const each of tabs) await shown(each, 'count()').toBe(1);
+      await expect.poll(() => world.waiting).toBe(1);
+      await tabs.shift()!.close();
+      await remote.add({});
+      for (const each of tabs) await shown(each, 'count()').toBe(2);
+    }, 120_000);
+
+  if (runsIn('chromium'))
     it('stores the batches that reach another tab, and makes no request', async () => {
       const { syncedTab, tab } = await app();
       // This tab holds the connection, and does not open the second tab's database.

@@ -61,6 +61,33 @@ describe.each([
   });
 });
 
+test('edits reach a device and a live feed through two nginx, of which the outer one compresses', async (context) => {
+  if (!hasNginx) return context.skip(noNginx);
+  // The inner one consumes `X-Accel-Buffering`.
+  const inner = new URL(await startNginx(nodes.slice(0, 1)));
+  const url = await startNginx([{ port: Number(inner.port) }], 'gzip on; gzip_types application/json;');
+  const direct = connect(nodes[0]!.url, { credentials });
+  await direct.createDatabase('compressed');
+  const waiting = new Set<string>();
+  const optionsOf = (program: string) => ({
+    credentials,
+    fetch(target: Parameters<typeof fetch>[0], init?: RequestInit) {
+      if (/longpoll=[1-9]/.test(String(target))) waiting.add(program);
+      return fetch(target, init);
+    },
+  });
+  const device = openDevice(url, { ...optionsOf('device'), storage: memoryStorage() });
+  onTestFinished(() => device.close());
+  const replica = device.database('compressed');
+  const changes = Array.fromAsync(
+    connect(url, optionsOf('client')).database('compressed').changes({ live: true, limit: 1 }),
+  );
+  await waitUntil('both wait by long polls', () => waiting.size === 2);
+  await direct.database('compressed').put({ _id: 'tea' });
+  await waitUntil('the device has the edit', () => replica.get('tea'));
+  expect(await changes).toMatchObject([{ id: 'tea' }]);
+});
+
 describe('an error that the defaults of nginx cause names the proxy', () => {
   const file = new Blob([new Uint8Array(1_100_000)]);
   const limit = /^A proxy \(nginx[^<]* 413 [^<]*limit on request bodies\.$/;

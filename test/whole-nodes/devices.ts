@@ -3,6 +3,7 @@
 import sqlite from 'node-sqlite3-wasm';
 import type { SeededRandom } from '../../simulation/random.ts';
 import { memoryStorage, openDevice, sqliteStorage } from '../../src/sdk/device/device.ts';
+import { type Buffering, bufferingProxy } from '../network/buffering-proxy.ts';
 import { Traffic } from '../network/traffic.ts';
 import { BrokenPromise } from './model/broken-promise.ts';
 import { cardId } from './model/card.ts';
@@ -16,12 +17,27 @@ interface Part {
   readonly has: (revision: Revision) => boolean;
 }
 
-export function deviceOf(world: World, random: SeededRandom, person: Person, database: Database, part?: Part) {
-  const who = `device of ${person} for ${part ? 'a part of ' : ''}${database.name}`;
-  return { who, ...world.keep(who, () => openReplica(world, random, person, database, part)) };
+/** @param buffering of a proxy between the device and the nodes */
+export function deviceOf(
+  world: World,
+  random: SeededRandom,
+  person: Person,
+  database: Database,
+  part?: Part,
+  buffering?: Buffering,
+) {
+  const who = `device of ${person} for ${part ? 'a part of ' : ''}${database.name}${buffering ? ' behind a proxy' : ''}`;
+  return { who, ...world.keep(who, () => openReplica(world, random, person, database, part, buffering)) };
 }
 
-function openReplica(world: World, random: SeededRandom, person: Person, database: Database, part: Part | undefined) {
+function openReplica(
+  world: World,
+  random: SeededRandom,
+  person: Person,
+  database: Database,
+  part?: Part,
+  buffering?: Buffering,
+) {
   let slowestPushMs = 0;
   const timedFetch: typeof fetch = (url, init) => {
     const sentAtMs = world.time.monotonic();
@@ -32,7 +48,7 @@ function openReplica(world: World, random: SeededRandom, person: Person, databas
           slowestPushMs = Math.max(slowestPushMs, world.time.monotonic() - sentAtMs);
       });
   };
-  const traffic = new Traffic(timedFetch);
+  const traffic = new Traffic(buffering ? bufferingProxy(timedFetch, buffering) : timedFetch);
   world.traffic.push(traffic);
   // A fork takes no number from the step, so the choice changes nothing else in the run of a seed.
   const file = random.fork(`storage of ${person}`).chance(0.3) ? new sqlite.Database() : undefined;

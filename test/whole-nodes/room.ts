@@ -2,6 +2,7 @@
 
 import type { SeededRandom } from '../../simulation/random.ts';
 import { connect, RequestError } from '../../src/sdk/client/client.ts';
+import { bufferingProxy, bufferings } from '../network/buffering-proxy.ts';
 import { Traffic } from '../network/traffic.ts';
 import { deviceOf } from './devices.ts';
 import type { Revision } from './model/documents.ts';
@@ -18,8 +19,18 @@ export function roomOf(world: World, random: SeededRandom, database: Database) {
     const anna = deviceOf(world, random, 'anna', database);
     const ben = deviceOf(world, random, 'ben', database);
     const selecting = deviceOf(world, random, 'ben', database, part);
-    followQuery(world, random, database);
+    followQuery(world, random, database, world.fetchOf('ben'));
     return { devices: [anna, ben, selecting] as const, feed: followFeed(world, random, database) };
+  });
+}
+
+/** Ben watches from behind a proxy that holds answers back, so his device and his live query come to wait by long polls. */
+export function watchBehindProxy(world: World, random: SeededRandom, database: Database): void {
+  world.keep(`proxy before ${database.name}`, () => {
+    const buffering = random.pick(bufferings);
+    world.say(`ben watches ${database.name} behind a proxy that buffers ${buffering}`);
+    deviceOf(world, random, 'ben', database, undefined, buffering);
+    followQuery(world, random, database, bufferingProxy(world.fetchOf('ben'), buffering));
   });
 }
 
@@ -47,9 +58,9 @@ export function followFeed(world: World, random: SeededRandom, database: Databas
   return traffic;
 }
 
-function followQuery(world: World, random: SeededRandom, database: Database): void {
+function followQuery(world: World, random: SeededRandom, database: Database, send: typeof fetch): void {
   let shown: readonly Revision[] = [];
-  keepFollowing(world, random, database, world.fetchOf('ben'), async (calls, signal) => {
+  keepFollowing(world, random, database, send, async (calls, signal) => {
     for await (const documents of calls.live({ selector: part.selector }, { signal })) shown = documents as Revision[];
   });
   world.endings.check.push(() =>

@@ -16,9 +16,9 @@ import type { ReplicaEndLine, TemplateLine } from '../../core/sync/template-line
 import { hasHttpStatus } from '../client/client-errors.ts';
 import { fetchRowsAsStream } from '../client/documents/document-lists.ts';
 import { retryOnNodeFailure } from '../client/live/feeds.ts';
+import { LongPollFallback, type WaitRequest } from '../client/live/long-poll-fallback.ts';
 import type { ClientCallExecutor } from '../client/requests/client-call-executor.ts';
-import { readResponseLines } from '../client/requests/response-lines.ts';
-import { abortableSleep, jitteredBackoffMs } from '../client/requests/waiting.ts';
+import { abortableSleep, jitteredBackoffMs, onAbort } from '../client/requests/waiting.ts';
 import type { Call, Change } from '../client/types/client-types.ts';
 
 /** The pages that are being read or handed out. They bound the worker's connections and memory. */
@@ -27,6 +27,8 @@ const pagesMax = 8;
 const retriesMax = 4;
 /** Until a database has failed once, its read may block any page. So it gives up early. */
 const firstDeadlineMsMax = 8_000;
+/** Only a new list tells of a deletion whose node has failed between two long polls. */
+const relistMs = 300_000;
 const pageRowsMax = 50;
 const pageLengthMax = 262_144;
 
@@ -105,14 +107,13 @@ export class TemplateReader<Body> {
   };
 
   async #listen(template: string): Promise<never> {
-    const query = { template, heartbeat: this.#calls.heartbeatMs(this.#call) };
-    const request = { ...this.#call, path: '/_template_updates', query, isLong: true };
+    const fallback = new LongPollFallback({ ...this.#calls.waitTiming(this.#call), renewalMs: relistMs });
     let hasConnected = false;
     for (let round = 3; ; round++) {
       await retryOnNodeFailure(this.#call, async () => {
-        for await (const _ of this.#calls.stream(request, (chunks) => this.#readLines(chunks))) {
+        for await (const _ of this.#connect(template, fallback)) {
           hasConnected = true;
-          round = 3;
+          round = 2;
         }
       }).catch((error) => {
         // A cluster that is being restored lacks the template for a while. At the start, the name is more likely misspelt.
@@ -124,11 +125,30 @@ export class TemplateReader<Body> {
     }
   }
 
-  /** Reads one connection, and yields at each sign of life. */
-  async *#readLines(chunks: AsyncIterable<Uint8Array>): AsyncIterable<void> {
+  /** Reads one stream or long poll, and yields at each line. A stream that a proxy holds back ends without an error. */
+  async *#connect(template: string, fallback: LongPollFallback): AsyncIterable<void> {
+    const own = new AbortController();
+    const { signal } = own;
+    const end = () => own.abort();
+    this.#call.signal.throwIfAborted();
+    const release = onAbort(this.#call.signal, end);
+    const send = ({ continuations, query: waiting, read }: WaitRequest<TemplateLine>) => {
+      const query = { template, ...waiting, continuations: JSON.stringify(continuations) };
+      const request = { ...this.#call, path: '/_template_updates', query, signal, isLong: true };
+      return this.#calls.stream({ ...request, waitMs: waiting.longpoll }, (chunks) => this.#readLines(read(chunks)));
+    };
+    try {
+      yield* fallback.request(signal, end, send);
+    } catch (error) {
+      if (!signal.aborted) throw error;
+    } finally {
+      release();
+    }
+  }
+
+  async *#readLines(lines: AsyncIterable<TemplateLine | undefined>): AsyncIterable<void> {
     const unlisted = new Set(this.#databases.keys());
-    for await (const text of readResponseLines(chunks)) {
-      const line: TemplateLine | undefined = text === '' ? undefined : JSON.parse(text);
+    for await (const line of lines) {
       if (line?.kind === 'listed') for (const name of unlisted) this.#forget(name);
       else if (line !== undefined) unlisted.delete(line.db_name);
       if (line?.kind === 'gone') this.#forget(line.db_name);

@@ -3,7 +3,7 @@
 import type { SeededRandom } from '../../../simulation/random.ts';
 import { editOf, ids, orError } from '../edits.ts';
 import type { Revision } from '../model/documents.ts';
-import { roomOf } from '../room.ts';
+import { roomOf, watchBehindProxy } from '../room.ts';
 import type { Step } from '../steps.ts';
 import type { Database, World } from '../world.ts';
 
@@ -34,5 +34,10 @@ export async function editTogether(world: World, random: SeededRandom, database:
 
 export const step: Step = {
   weight: 4,
-  run: (world, random) => editTogether(world, random, random.pick(world.databases), [1, 30, 200, 200, 1_000]),
+  run(world, random) {
+    const database = random.pick(world.databases);
+    const ofProxy = random.fork('proxy');
+    if (ofProxy.chance(0.3)) watchBehindProxy(world, ofProxy, database);
+    return editTogether(world, random, database, [1, 30, 200, 200, 1_000]);
+  },
 };

@@ -1,7 +1,8 @@
 /**
  * The one connection on which the HTTP client or a browser device waits for changes of all its databases. `POST /_news`
  * brings the changes, or names a database whose listeners then read them by ordinary requests (core/sync/change-batches.ts).
- * A new connection names every database once, so a lost line delays a change and never hides it.
+ * A new connection names every database once, so a lost line delays a change and never hides it. Behind a proxy that holds
+ * answers back, a series of long polls takes the place of one connection (long-poll-fallback.ts).
  */
 
 import type {
@@ -12,16 +13,17 @@ import type {
   StreamStartLine,
 } from '../../../core/sync/change-batches.ts';
 import { applyTextDelta } from '../../../core/sync/text-delta.ts';
-import { readResponseLines } from '../requests/response-lines.ts';
 import { abortableSleep, jitteredBackoffMs } from '../requests/waiting.ts';
+import { LongPollFallback, type WaitRequest, type WaitTiming } from './long-poll-fallback.ts';
 
 interface NotificationTransport {
+  readonly timing: WaitTiming;
   /** The lines may go on after the signal, until the next connection takes over. */
   open(
     body: { readonly databases: readonly string[]; readonly subscriptions: readonly ChangeSubscription[] },
     signal: AbortSignal,
-    read: (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<NewsLine>,
-  ): AsyncIterable<NewsLine>;
+    request: WaitRequest<NewsLine>,
+  ): AsyncIterable<NewsLine | undefined>;
   /** Called for each failure. Says whether to connect again. */
   shouldReconnect(error: unknown): boolean;
 }
@@ -34,10 +36,12 @@ export class ChangeNotificationStream {
   isSupported = true;
   readonly #transport: NotificationTransport;
   readonly #listeners = new Map<string, Set<ChangeListener>>();
+  readonly #fallback: LongPollFallback;
   #connection: AbortController | undefined;
 
   constructor(transport: NotificationTransport) {
     this.#transport = transport;
+    this.#fallback = new LongPollFallback(transport.timing);
   }
 
   get hasListeners(): boolean {
@@ -61,17 +65,23 @@ export class ChangeNotificationStream {
     this.#connection?.abort();
     this.#connection = new AbortController();
     const { signal } = this.#connection;
+    this.#fallback.restart();
     for (let round = 0; !signal.aborted; round++) {
       try {
-        // The first pause lets listeners that begin together share one request.
-        await abortableSleep(jitteredBackoffMs(round), signal);
+        // The first pause lets listeners that begin together share one request. A poll that has waited needs none, and a hidden tab
+        // would stretch it to a second.
+        const pauseMs = jitteredBackoffMs(round) - this.#fallback.polledMs;
+        if (pauseMs > 0) await abortableSleep(pauseMs, signal);
         const topics = [...this.#listeners.keys()];
         const subscriptions = topics.map((topic): ChangeSubscription => JSON.parse(topic));
         const databases = [...new Set(subscriptions.map(({ database }) => database))];
         const streams = new Map<string, StreamStartLine>();
-        for await (const line of this.#transport.open({ databases, subscriptions }, signal, linesIn)) {
+        const open = (request: WaitRequest<NewsLine>) =>
+          this.#transport.open({ databases, subscriptions }, signal, request);
+        for await (const line of this.#fallback.request(signal, () => void this.#connect(), open)) {
           this.isSupported = true;
           round = 2;
+          if (!line) continue;
           if ('db_name' in line) {
             for (const [at, topic] of topics.entries())
               if (subscriptions[at]!.database === line.db_name) this.#notify(topic, line.cursors?.[at]);
@@ -100,8 +110,4 @@ export class ChangeNotificationStream {
   #notify(topic: string, news?: ChangeBatch | StreamCursor): void {
     for (const listener of this.#listeners.get(topic) ?? []) listener(news);
   }
-}
-
-async function* linesIn(chunks: AsyncIterable<Uint8Array>): AsyncIterable<NewsLine> {
-  for await (const line of readResponseLines(chunks)) if (line !== '') yield JSON.parse(line);
 }

@@ -167,15 +167,16 @@ export class DatabaseChangeWatcher {
     const { token } = calls.options;
     const handover = new ConnectionHandover();
     const notifications = new ChangeNotificationStream({
-      open({ databases, subscriptions: all }, replaced, read) {
+      timing: { ...calls.waitTiming({}), renewalMs: quietMsMax },
+      open({ databases, subscriptions: all }, replaced, { continuations, query: waiting, read }) {
         // As a text, because nodes of 0.4.0 refuse a body with objects in a list.
         const subscriptions = JSON.stringify(all);
         const fits = all.length <= subscriptionsMax.count && subscriptions.length <= subscriptionsMax.length;
-        const body = { databases, ...(fits && { subscriptions, first_batches: true }) };
-        const query = { heartbeat: calls.heartbeatMs({}), timeout: quietMsMax };
+        const body = { databases, continuations, ...(fits && { subscriptions, first_batches: true }) };
+        const query = { ...waiting, timeout: quietMsMax };
         const headers = token && { authorization };
         return handover.open(replaced, (signal) =>
-          calls.stream({ path: '/_news', query, headers, body, signal, isLong: true }, read),
+          calls.stream({ path: '/_news', query, headers, body, signal, isLong: true, waitMs: waiting.longpoll }, read),
         );
       },
       // The failure wakes the feeds, which renew their token and move to its connection.

@@ -152,14 +152,16 @@ export class LiveFeedReader<Body> {
   /** Waits for the next page, which may be empty. @param selector for a request; batches have that of the subscription */
   async next(selector: object | undefined): Promise<ChangesPage<Body>> {
     const watch = this.#watch;
-    const pollMs = 4 * this.#target.calls.heartbeatMs(this.#options);
-    const batches = this.#isAtEnd && watch.canNotify() && (await watch.waitForBatches<Body>(this.since!, pollMs));
+    const heartbeatMs = this.#target.calls.heartbeatMs(this.#options);
+    const batches =
+      this.#isAtEnd && watch.canNotify() && (await watch.waitForBatches<Body>(this.since!, 4 * heartbeatMs));
     if (batches) {
       this.since = batches.last_seq;
       return { ...batches, batches };
     }
-    // A waiting request with `now` would skip changes when it is repeated.
-    const waiting = !watch.canNotify() && this.since !== 'now' && { feed: 'longpoll', timeout: pollMs };
+    // With a heartbeat CouchDB would never end a quiet poll, and behind a proxy that holds answers back it would seem dead.
+    const waiting = this.#isAtEnd &&
+      !watch.canNotify() && { feed: 'longpoll', heartbeat: undefined, timeout: 2 * heartbeatMs };
     const limit = this.#limit;
     const rows: Change<Body>[] = [];
     let end: PageEnd | undefined;

@@ -48,6 +48,8 @@ export interface ClientLibraryRequest extends Call, FailoverRequest, Pick<HttpRe
   readonly mayBeOld?: boolean;
   /** The deadline is for each sign of life, not for the whole answer. */
   readonly isLong?: boolean;
+  /** For a long poll: so long the node may wait, before its silence counts. */
+  readonly waitMs?: number | undefined;
 }
 
 /** Nodes ignore some options that a strategy cannot fulfil, as CouchDB's clients expect. This client refuses them. */
@@ -107,6 +109,12 @@ export class ClientCallExecutor {
     return Math.ceil(Math.min(this.deadlineMs(call), deadlineMsDefault) / 10);
   }
 
+  /** A long poll takes half of the deadline, so that a silent node leaves time for the next one. */
+  waitTiming(call: Call): { readonly heartbeatMs: number; readonly pollMs: number } {
+    const heartbeatMs = this.heartbeatMs(call);
+    return { heartbeatMs, pollMs: 5 * heartbeatMs };
+  }
+
   parse<Value>(text: string): Value {
     return this.#addresses[0]!.parse(text) as Value;
   }
@@ -159,7 +167,7 @@ export class ClientCallExecutor {
     send: Sender<Answer>,
   ): Promise<FailoverNodesAndSender<JsonHttpClient, Answer>> {
     // All attempts go with one token. A node recognises a repeated write only from the same person.
-    const { body, database, isLong, login = {}, upload, write } = request;
+    const { body, database, isLong, login = {}, upload, waitMs = 0, write } = request;
     const path = (database === undefined ? '' : clientDatabaseUrlPath(database)) + (request.path ?? '');
     const content = typeof body === 'object' ? this.stringify(body) : body;
     const uploadMs = (upload?.bytes ?? content?.length ?? 0) / uploadBytesPerMs;
@@ -171,7 +179,7 @@ export class ClientCallExecutor {
       await this.readFull({ ...left(), path: '/', login, readsRefusals: true }, readResponseText);
     if (write === 'keyed') Object.assign(headers, await this.#keyHeader(request, left()));
     // A silent address gets a part of the time, so that the next one can be asked too.
-    let attemptTimeoutMs = write === 'once' ? Infinity : this.deadlineMs(request) / 4 + uploadMs;
+    let attemptTimeoutMs = write === 'once' ? Infinity : this.deadlineMs(request) / 4 + uploadMs + waitMs;
     const addresses = this.#addresses;
     const preferred = this.transport?.preferredAddress(addresses, request);
     return {

@@ -4,7 +4,7 @@ import { stringifyLosslessJson } from '../../../core/document/json/lossless-json
 import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
 import type { AppVersion } from '../types/client-types.ts';
 import { type AuthHeaderAcrossRetries, sendWithBearerToken, type TokenSource } from './tokens.ts';
-import { withAppParameter } from './url-paths.ts';
+import { queryText, withAppParameter } from './url-paths.ts';
 import type { NodeResponse } from './wire.ts';
 import { basicAuthorization, errorFromResponse, isInBrowser, normalizeBaseUrl } from './wire.ts';
 
@@ -128,11 +128,4 @@ export class JsonHttpClient {
       omitsCookies: token !== undefined || own?.authorization !== undefined,
     };
   }
-}
-
-function queryText(query: NonNullable<HttpRequestOptions['query']>): string {
-  const parameters = Object.entries(query).flatMap(([name, value]) =>
-    value === undefined ? [] : `${name}=${encodeURIComponent(value)}`,
-  );
-  return parameters.length === 0 ? '' : `?${parameters.join('&')}`;
 }

@@ -36,3 +36,11 @@ function segment(name: string, error: string, mayBeReserved: boolean): string {
 export function withAppParameter(url: string, app: AppVersion | undefined): string {
   return app ? `${url}${url.includes('?') ? '&' : '?'}${appVersionParameter}=${app.name}.${app.version}` : url;
 }
+
+/** Parameters without a value are left out. */
+export function queryText(query: Readonly<Record<string, string | number | boolean | undefined>>): string {
+  const parameters = Object.entries(query).flatMap(([name, value]) =>
+    value === undefined ? [] : `${name}=${encodeURIComponent(value)}`,
+  );
+  return parameters.length === 0 ? '' : `?${parameters.join('&')}`;
+}
