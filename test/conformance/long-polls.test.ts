@@ -27,7 +27,7 @@ async function send(line: string, body?: unknown, login = admin) {
 async function linesOf(request: Promise<Response>) {
   const lines = (await (await request).text()).split('\n').flatMap((line) => (line ? [JSON.parse(line)] : []));
   const end = lines.pop();
-  return { told: lines.map((line) => line.db_name ?? line.kind), next: { [end.node]: end.continuation } };
+  return { told: lines.map((line) => line.db_name ?? line.kind), next: { [String(end.node)]: end.continuation } };
 }
 
 function postNews(databases: readonly string[], continuations: unknown, longpoll: unknown = 0) {

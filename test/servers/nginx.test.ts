@@ -6,6 +6,7 @@ import { WebSocket } from 'ws';
 import { connect } from '../../src/sdk/client/client.ts';
 import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { createRunningNodeClient } from '../../src/tools/admin/running-node-client.ts';
+import { collect } from '../client/scene.ts';
 import { hasUsedBatches, openEditingGroup } from '../end-to-end/editing-group.ts';
 import { openHarness, type TestNode } from '../end-to-end/harness.ts';
 import { strategies } from '../end-to-end/rolling-clients.ts';
@@ -79,9 +80,7 @@ test('edits reach a device and a live feed through two nginx, of which the outer
   const device = openDevice(url, { ...optionsOf('device'), storage: memoryStorage() });
   onTestFinished(() => device.close());
   const replica = device.database('compressed');
-  const changes = Array.fromAsync(
-    connect(url, optionsOf('client')).database('compressed').changes({ live: true, limit: 1 }),
-  );
+  const changes = collect(connect(url, optionsOf('client')).database('compressed').changes({ live: true, limit: 1 }));
   await waitUntil('both wait by long polls', () => waiting.size === 2);
   await direct.database('compressed').put({ _id: 'tea' });
   await waitUntil('the device has the edit', () => replica.get('tea'));

@@ -144,7 +144,6 @@ const layersByWing: Readonly<Record<Wing, Readonly<Record<string, readonly strin
       'http/exchange',
       'http/request',
       'http/documents',
-      'http/server',
     ],
     http: [
       'http/socket',

@@ -8,6 +8,7 @@ import { SeededRandom } from '../../simulation/random.ts';
 import { connect } from '../../src/sdk/client/client.ts';
 import { newSharedDatabaseName } from '../../src/sdk/client/people/shared-database-names.ts';
 import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
+import { collect } from '../client/scene.ts';
 import { bufferingProxy } from '../network/buffering-proxy.ts';
 import { sizeOfRun } from '../runner/cases.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
@@ -68,7 +69,7 @@ async function openScene(world: World, replication: object, line: (send: typeof 
 
   async function expectAllInASecond(): Promise<void> {
     await world.time.wait(1_000);
-    const counts = [(await Array.fromAsync(replica.all())).length, changes.length, results.at(-1)?.length];
+    const counts = [(await collect(replica.all())).length, changes.length, results.at(-1)?.length];
     expect([...counts, worker.done.length]).toEqual([written, written, written, written]);
     expect([replica.sync.state, faults]).toEqual(['synced', []]);
   }
@@ -175,7 +176,7 @@ it('lets a feed poll without a fault at a server that lacks `_news`', () =>
       fetch: bufferingProxy(likeCouchDb, 'all'),
       onFault: (fault) => faults.push(fault),
     }).database('notes');
-    const changes = Array.fromAsync(notes.changes({ live: true, limit: 1 }));
+    const changes = collect(notes.changes({ live: true, limit: 1 }));
     await world.time.wait(2_000);
     faults.length = 0;
     await world.time.wait(40_000);
