@@ -14,9 +14,9 @@ import {
 } from '../../client/requests/failover.ts';
 import { readResponseText } from '../../client/requests/response-lines.ts';
 import { sendWithBearerToken } from '../../client/requests/tokens.ts';
-import { withAppParameter } from '../../client/requests/url-paths.ts';
+import { queryText, withAppParameter } from '../../client/requests/url-paths.ts';
 import { onAbort } from '../../client/requests/waiting.ts';
-import { basicAuthorization, normalizeBaseUrl } from '../../client/requests/wire.ts';
+import { basicAuthorization, isInBrowser, normalizeBaseUrl } from '../../client/requests/wire.ts';
 import type { Addresses, DeviceOptions } from '../ports/device-types.ts';
 import type { LoginTokenStore } from '../storage/login-token.ts';
 import { ConcurrencyLimiter } from './concurrency-limiter.ts';
@@ -48,7 +48,7 @@ const sessionSilenceMs = 3_000;
 /** A page sees no progress of an upload, so it waits as long as a slow line would need. */
 const slowBytesPerMs = 16;
 /** A quiet connection is renewed after five minutes. That renews the session, and finds a node that is cut off from the others. */
-const newsPath = '/_news?heartbeat=20000&timeout=300000';
+const newsTiming = { heartbeatMs: 20_000, pollMs: 20_000, renewalMs: 300_000 };
 const newsSilenceMs = 45_000;
 /** Selectors and positions must leave space for the names in the body that `_news` takes. */
 const optionalLengthMax = 150_000;
@@ -67,7 +67,8 @@ export class DeviceHttpClient {
   readonly #passwordRetries = new PasswordRetries();
   readonly #positions = new Map<string, () => string | undefined>();
   readonly #notifications = new ChangeNotificationStream({
-    open: ({ databases, subscriptions }, signal, read) => {
+    timing: newsTiming,
+    open: ({ databases, subscriptions }, signal, { continuations, query, read }) => {
       let length = 0;
       const ifFits = <Part>(part: Part) => {
         length += JSON.stringify([part]).length;
@@ -75,6 +76,7 @@ export class DeviceHttpClient {
       };
       const body = {
         databases,
+        continuations,
         app_version_min: this.#options.app && this.appVersionMin,
         // As a text, because nodes of 0.4.0 refuse a body with objects in a list.
         subscriptions: JSON.stringify(subscriptions.map((each) => ifFits(each) ?? { database: each.database })),
@@ -83,7 +85,8 @@ export class DeviceHttpClient {
       };
       const { url, user } = this;
       const hasMoved = () => this.url !== url;
-      return this.#stream(newsPath, { body, signal, silenceMs: newsSilenceMs, user }, async function* (chunks) {
+      const path = `/_news${queryText({ ...query, timeout: newsTiming.renewalMs })}`;
+      return this.#stream(path, { body, signal, silenceMs: newsSilenceMs, user }, async function* (chunks) {
         // Each database has to pull at a node that it has not asked yet.
         if (hasMoved()) yield* databases.map((name) => ({ db_name: name }));
         yield* read(chunks);
@@ -159,9 +162,11 @@ export class DeviceHttpClient {
   ): () => void {
     const { database } = subscription;
     const { url } = this;
-    // A position spares a pull only at the node that the database has pulled from.
-    this.#positions.set(database, () => (url === this.url ? position?.() : undefined));
-    const leave = this.#join(JSON.stringify(subscription), listener);
+    const channel = this.#tabsChannel();
+    // A position spares a pull only at the node that the database has pulled from. It says nothing of a tab with another storage.
+    if (channel === undefined || this.#device !== undefined)
+      this.#positions.set(database, () => (url === this.url ? position?.() : undefined));
+    const leave = this.#join(channel, JSON.stringify(subscription), listener);
     const stop = () => {
       release();
       this.#positions.delete(database);
@@ -171,13 +176,21 @@ export class DeviceHttpClient {
     return stop;
   }
 
-  #join(topic: string, listener: ChangeListener): () => void {
-    if (this.#device === undefined) return this.#notifications.listen(topic, listener);
-    // A node refuses the connection of a retired version, so versions share none.
-    const name = JSON.stringify(['changes', this.#device, this.user, this.url]) + (this.#options.app?.version ?? '');
+  /** Equal for the tabs that may share a connection. A node refuses that of a retired version, so versions share none. */
+  #tabsChannel(): string | undefined {
+    const { app, fetch, headers } = this.#options;
+    const { url, user } = this;
+    if (this.#device !== undefined) return JSON.stringify(['changes', this.#device, user, url]) + (app?.version ?? '');
+    // An app's `fetch` may add any login, and a node checks that only against a known user.
+    if (!isInBrowser || !globalThis.BroadcastChannel || (fetch && user === undefined)) return undefined;
+    return JSON.stringify(['changes of own storages', user, url, app?.name, app?.version, [...new Headers(headers)]]);
+  }
+
+  #join(channel: string | undefined, topic: string, listener: ChangeListener): () => void {
+    if (channel === undefined) return this.#notifications.listen(topic, listener);
     // The connection may have reported a change before this tab joined it.
     queueMicrotask(listener);
-    return crossTabStreamOf(this.#notifications, name).listen(topic, listener);
+    return crossTabStreamOf(this.#notifications, channel).listen(topic, listener);
   }
 
   /** The present node first. */
