@@ -2,9 +2,9 @@ import type { Node } from 'oxc-parser';
 import { example, type Rule } from './rule.ts';
 import type { SyntaxNode } from './source-file.ts';
 
-/** Members with an underscore that are not Node's: those of documents and of Firestore's exports, and five that the types of Yjs declare. */
+/** Members with an underscore that are not Node's: those of documents and of Firestore's exports, five that the types of Yjs declare, and Vue's `ReactiveFlags.RAW`. */
 const knownUnderscores =
-  /^_(id|rev|database|deleted|attachments|conflicts|revisions|replication_\w+|local_id|stamp|(nano)?seconds|latitude|longitude|_collections__|start|map|item|searchMarker|mergeStructs)$/;
+  /^_(id|rev|database|deleted|attachments|conflicts|revisions|replication_\w+|local_id|stamp|(nano)?seconds|latitude|longitude|_collections__|start|map|item|searchMarker|mergeStructs|_v_raw)$/;
 
 /** Members that Node has without an underscore, and does not document. */
 const undocumented: ReadonlySet<string> = new Set([

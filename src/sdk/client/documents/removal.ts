@@ -4,6 +4,7 @@
  * program can prefer another side to the winner only if it knows of that side. From then on, a doubtful call deletes one side.
  */
 
+import { unwrapProxy } from '../reactive-proxies.ts';
 import type { Stored, Written } from '../types/client-types.ts';
 
 /**
@@ -31,7 +32,7 @@ export class SideReads {
 
   sidesRemovedBy(id: string, named: Stored | Written): RemovedSides {
     if ('_conflicts' in named || this.#ids.has(id) || this.#ids.has(''))
-      return this.#wholes.has(named) ? 'if_winner' : 'one';
+      return this.#wholes.has(unwrapProxy(named)) ? 'if_winner' : 'one';
     return '_id' in named && Object.keys(named).length > 2 ? 'all' : 'if_winner';
   }
 }

@@ -20,6 +20,7 @@ import { majoritySizeOf } from '../../../core/replication/quorum.ts';
 import { idAndRevisionOf } from '../input/id-and-revision.ts';
 import { checkDocumentIsJson } from '../input/json-checks.ts';
 import { extractUrlCredentials, refuseMisplacedOptions } from '../input/options.ts';
+import { excludeFromProxies } from '../reactive-proxies.ts';
 import { JsonHttpClient } from '../requests/json-http-client.ts';
 import { timerMsMax } from '../requests/waiting.ts';
 import type { ClientOptions, Stored, Written } from '../types/client-types.ts';
@@ -80,6 +81,7 @@ class ReplicasClient {
 
   /** Use {@link connectReplicas}. */
   constructor(requests: ReadonlyMap<string, JsonHttpClient>, json: JsonOptions) {
+    excludeFromProxies(this);
     this.#requests = requests;
     this.#json = json;
   }
@@ -111,6 +113,7 @@ class ReplicatedDatabase<Body extends object> {
 
   /** Use {@link ReplicasClient.database}. */
   constructor(replicaSet: ClientReplicaSet, { r, w, readRepair = 'async' }: ClientQuorumSettings, json: JsonOptions) {
+    excludeFromProxies(this);
     this.#replicaSet = replicaSet;
     this.#json = json;
     const majority = majoritySizeOf(replicaSet.names.length);

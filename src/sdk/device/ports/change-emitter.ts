@@ -1,7 +1,13 @@
 /** A minimal event emitter: the base class of the browser device, its replicas and drafts, behind `subscribe`. */
 
+import { excludeFromProxies } from '../../client/reactive-proxies.ts';
+
 export class SimpleEventEmitter<Payload = void> {
   readonly #all = new Set<(payload: Payload) => void>();
+
+  constructor() {
+    excludeFromProxies(this);
+  }
 
   readonly subscribe = (listener: (payload: Payload) => void): (() => void) => {
     this.#all.add(listener);

@@ -8,6 +8,7 @@
 
 import { AbstractType, Doc, Transaction } from 'yjs';
 import { yjsTextKey } from '../../../core/document/text/text-pieces.ts';
+import { excludeFromProxies } from '../../client/reactive-proxies.ts';
 
 const closedMessage =
   'The text is closed, so its edits are not saved. Open a new SharedText, and bind the editor to it.';
@@ -25,6 +26,7 @@ export class EditorDoc extends Doc {
   /** @param onFailure gets each error before it is thrown */
   constructor(onFailure: (error: Error) => void) {
     super({ gc: false, guid: yjsTextKey });
+    excludeFromProxies(this);
     this.#onFailure = onFailure;
     this.on('afterAllTransactions', this.#checkEdits);
   }
@@ -34,7 +36,9 @@ export class EditorDoc extends Doc {
     if (isOfOtherCopy(kind?.prototype)) this.#failForTwoCopies();
     const before = this.share.get(name);
     const type = super.get(name, kind);
-    if (type !== before) this.#checkInsertionsInto(type);
+    if (type === before) return type;
+    excludeFromProxies(type);
+    this.#checkInsertionsInto(type);
     return type;
   }
 

@@ -67,6 +67,7 @@ import {
 import { unionYjsSnapshots } from '../../../core/document/text/yjs-snapshots.ts';
 import { failure } from '../../../core/errors/errors.ts';
 import { portableDigest128 } from '../../client/ids/sha256.ts';
+import { excludeFromProxies } from '../../client/reactive-proxies.ts';
 import type { Conflict } from '../../client/types/client-types.ts';
 import { providedTextRule } from '../ports/provided-text-rule.ts';
 import { TextAuthorshipRecorder, TextRestoreTransactionOrigin } from './authorship-recorder.ts';
@@ -135,6 +136,7 @@ export class SharedText {
     draft: TextDraft,
     { author = () => '', history = true, onOutdated, onVersion }: Partial<TextOptions> = {},
   ) {
+    excludeFromProxies(this);
     this.#draft = draft;
     this.#onOutdated = onOutdated;
     const authorship = new TextAuthorshipRecorder(this.doc, typeof author === 'string' ? () => author : author);
