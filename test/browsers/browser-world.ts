@@ -89,11 +89,13 @@ export class BrowserWorld extends DeviceWorld {
   }
 
   /** A database, and an origin of its own for the app. */
-  async app(browser: TestBrowser, query = '') {
+  async app(browser: TestBrowser, query = '', workerScript = '') {
     const { name, remote } = await this.database({ strategy: 'multi-leader', resolver: 'keep' });
     const origin = await this.#serve(async (url, init) => {
       const { pathname } = new URL(String(url));
       if (pathname === '/error') this.#errors.push(String(init?.body));
+      if (pathname === '/worker.js')
+        return new Response(workerScript, { headers: { 'content-type': 'text/javascript' } });
       return new Response(pathname === '/' ? this.#html : '', { headers: { 'content-type': 'text/html' } });
     });
     const url = `${origin}/?name=${name}&node=${this.node}${query}`;

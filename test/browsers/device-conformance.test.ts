@@ -6,7 +6,7 @@ import { launchChromium } from '../end-to-end/chromium.ts';
 const program = `
   import { createBrowserStorage } from './src/sdk/device/storage/browser-storage.ts';
   import { checkDeviceStorageLaws } from './test/conformance/device-storage-conformance.ts';
-  window.check = (seed) => checkDeviceStorageLaws(() => createBrowserStorage('seed ' + seed), seed);`;
+  window.check = (seed) => checkDeviceStorageLaws(() => createBrowserStorage('seed ' + seed, reportError), seed);`;
 
 it('the storage of Chromium keeps the laws of all storages', async () => {
   const html = `<meta charset="utf-8"><script>${pageBundle(program, {})}</script>`;

@@ -1,7 +1,10 @@
 /**
  * Types for the browser APIs that the offline replica's storage and sync use: IndexedDB, `localStorage`, locks and page
  * events. The package is compiled for Node, whose types lack them. Pages without TLS lack `locks` and `storage`.
+ * Workers lack `localStorage` and `document`.
  */
+
+import { onAbort } from '../../client/requests/waiting.ts';
 
 interface IndexedDbRequest<Result> {
   readonly result: Result;
@@ -14,6 +17,7 @@ interface IndexedDbRequest<Result> {
 
 export interface IndexedDbObjectStore {
   getAll<Value>(range: unknown, limit?: number): IndexedDbRequest<Value[]>;
+  getAllKeys<Key>(range: unknown, limit?: number): IndexedDbRequest<Key[]>;
   put(value: unknown, key: unknown): void;
   delete(key: unknown): void;
 }
@@ -39,7 +43,7 @@ export interface IndexedDbConnection {
   onversionchange: () => void;
 }
 
-interface Browser extends Partial<Pick<EventTarget, 'addEventListener'>> {
+interface Browser extends Partial<Pick<EventTarget, 'addEventListener' | 'removeEventListener'>> {
   readonly indexedDB?: { open(name: string, version: number): IndexedDbRequest<IndexedDbConnection> };
   readonly IDBKeyRange: { bound(lower: unknown, upper: unknown): unknown };
   readonly localStorage?: {
@@ -62,6 +66,11 @@ interface Browser extends Partial<Pick<EventTarget, 'addEventListener'>> {
 
 export const browserGlobals = globalThis as unknown as Browser;
 
+/** The browser does not get the signal, because jsdom refuses that of Node, which `fetch` needs there. */
 export function onWindowEvents(events: readonly string[], signal: AbortSignal, listener: () => void): void {
-  for (const event of events) browserGlobals.addEventListener?.(event, listener, { signal });
+  if (signal.aborted) return;
+  for (const event of events) {
+    browserGlobals.addEventListener?.(event, listener);
+    onAbort(signal, () => browserGlobals.removeEventListener?.(event, listener));
+  }
 }

@@ -35,6 +35,8 @@ export interface SynchronousKeyValueStore {
   set(key: string, text: string | undefined): void;
   /** All keys that have a text, in any order. */
   keys(): Iterable<string>;
+  /** Only a worker's notes have this. They are empty until it resolves, and are written a moment after `set`. */
+  load?(): Promise<void>;
 }
 
 /** Writes reject with {@link StorageFullError} when the storage is full. A step that cannot end rejects with {@link StorageLostError}. */
@@ -48,6 +50,8 @@ export interface DeviceStorage {
   files(space: string, hash?: string): Promise<readonly DeviceAttachmentBlob[]>;
   /** Without a file, it removes the one with this hash. */
   setFile(space: string, hash: string, file?: DeviceAttachmentBlob): Promise<void>;
+  /** All spaces that have pages. A storage needs this call if its users do not all see the same notes. */
+  spaces?(): Promise<readonly string[]>;
   readonly notes: SynchronousKeyValueStore;
   /** Gives the part that belongs to the device with this `name`. Without this call, devices of all names share the storage. */
   named?(name: string | undefined): DeviceStorage;

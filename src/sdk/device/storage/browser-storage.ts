@@ -1,9 +1,16 @@
-/** The default storage of `openDevice`: documents and attachments in IndexedDB, small values in `localStorage`. */
+/** The default storage of `openDevice`: documents and attachments in IndexedDB, and a page's notes in `localStorage`. */
 
 import type { DeviceStoragePage } from '../core/pages.ts';
 import { browserGlobals } from '../ports/browser.ts';
-import { type DeviceAttachmentBlob, type DeviceStorage, StorageFullError, StorageLostError } from '../ports/storage.ts';
+import {
+  type DeviceAttachmentBlob,
+  type DeviceStorage,
+  StorageFullError,
+  StorageLostError,
+  type SynchronousKeyValueStore,
+} from '../ports/storage.ts';
 import { createIndexedDbRunner } from './indexed-db-transactions.ts';
+import { createWorkerNotes } from './worker-notes.ts';
 
 /** An array is a higher key than every number and every text. */
 const afterAll: readonly never[] = [];
@@ -14,13 +21,11 @@ interface FileAsBytes extends Omit<DeviceAttachmentBlob, 'content'> {
   readonly type: string;
 }
 
-export function createBrowserStorage(name: string): DeviceStorage {
+export function createBrowserStorage(name: string, onFault: (error: unknown) => void): DeviceStorage {
   const { IDBKeyRange: ranges } = browserGlobals;
-  const localStorage = allowedStorage();
-  const prefix = `${name}/`;
   const run = createIndexedDbRunner(name);
 
-  return {
+  const storage: DeviceStorage = {
     async pages({ access, from, limit, space }, decide) {
       await run<DeviceStoragePage>({
         store: 'pages',
@@ -56,26 +61,41 @@ export function createBrowserStorage(name: string): DeviceStorage {
         await set({ ...file, content: await file.content.arrayBuffer(), type: file.content.type });
       });
     },
-    notes: {
-      get: (key) => localStorage.getItem(prefix + key) ?? undefined,
-      set(key, text) {
-        if (text === undefined) return localStorage.removeItem(prefix + key);
-        try {
-          localStorage.setItem(prefix + key, text);
-        } catch (error) {
-          throw (error as Error).name === 'QuotaExceededError' ? new StorageFullError() : error;
-        }
-      },
-      keys: () => Object.keys(localStorage).flatMap((key) => (key.startsWith(prefix) ? key.slice(prefix.length) : [])),
+    async spaces() {
+      const keys = await run<[string]>({ store: 'pages', access: 'read', range: undefined, read: 'getAllKeys' });
+      return [...new Set(keys.map(([space]) => space))];
     },
+    notes: createPageNotes(`${name}/`) ?? createWorkerNotes((...step) => storage.pages(...step), onFault),
+  };
+  return storage;
+}
+
+/** Undefined in a worker. */
+function createPageNotes(prefix: string): SynchronousKeyValueStore | undefined {
+  const localStorage = allowedGlobal('localStorage');
+  if (!localStorage) return undefined;
+  return {
+    get: (key) => localStorage.getItem(prefix + key) ?? undefined,
+    set(key, text) {
+      if (text === undefined) return localStorage.removeItem(prefix + key);
+      try {
+        localStorage.setItem(prefix + key, text);
+      } catch (error) {
+        throw (error as Error).name === 'QuotaExceededError' ? new StorageFullError() : error;
+      }
+    },
+    keys: () => Object.keys(localStorage).flatMap((key) => (key.startsWith(prefix) ? key.slice(prefix.length) : [])),
   };
 }
 
-function allowedStorage() {
+export function hasBrowserStorage(): boolean {
+  return Boolean(allowedGlobal('indexedDB'));
+}
+
+function allowedGlobal<Name extends 'indexedDB' | 'localStorage'>(name: Name): (typeof browserGlobals)[Name] {
   try {
-    if (browserGlobals.indexedDB && browserGlobals.localStorage) return browserGlobals.localStorage;
+    return browserGlobals[name];
   } catch {
     throw new StorageLostError('the browser blocks cookies and data of this site');
   }
-  throw new TypeError('Outside a page, a device needs the option `storage`.');
 }

@@ -24,6 +24,7 @@ export interface IndexedDbOperation<Value> {
   readonly access: DevicePageScanOptions['access'];
   readonly range: unknown;
   readonly limit?: number;
+  readonly read?: 'getAll' | 'getAllKeys';
   readonly write?: (found: Value[], store: IndexedDbObjectStore) => void;
 }
 
@@ -102,7 +103,7 @@ function open(name: string): Promise<IndexedDbConnection> {
 /** Gives undefined when the page was frozen before the step could store anything. */
 function transact<Value>(
   opening: Promise<IndexedDbConnection>,
-  { access, limit, range, store, write }: IndexedDbOperation<Value>,
+  { access, limit, range, read = 'getAll', store, write }: IndexedDbOperation<Value>,
 ): Promise<Value[] | undefined> {
   let transaction: IndexedDbTransaction | undefined;
   let timer: ReturnType<typeof setInterval>;
@@ -123,7 +124,7 @@ function transact<Value>(
       transaction = connection.transaction(store, access === 'read' ? 'readonly' : 'readwrite', { durability });
       running.set(transaction, fail);
       const records = transaction.objectStore(store);
-      const request = records.getAll<Value>(range, limit);
+      const request = records[read]<Value>(range, limit);
       request.onsuccess = () => {
         try {
           write?.(request.result, records);

@@ -8,6 +8,9 @@
  *
  * A tab also takes the role from an earlier version of the app, which nodes may have retired. The holder's status tells the tabs of
  * earlier versions whether they are outdated.
+ *
+ * A worker counts as a tab, but a page takes the role from it. A worker does not see the person return, nor the journal of a closed tab,
+ * and the browser ends a service worker in the middle of its sync.
  */
 
 import { retiredVersionReason } from '../../../core/sync/app-versions.ts';
@@ -36,6 +39,7 @@ type Message =
       readonly sinceMs: number;
       readonly appVersion?: number | undefined;
       readonly login?: LoginStatus | undefined;
+      readonly isWorker?: boolean;
     };
 
 interface SingleTabTask {
@@ -135,13 +139,12 @@ export class BrowserTabCoordinator extends SimpleEventEmitter<Message> {
     const sinceMs = Date.now() + Math.random();
     let loopStatus: SyncLoopStatus = { state: 'connecting' };
     const appVersion = this.#app?.version;
-    const answer = () =>
-      isAble() &&
-      this.post({ kind: 'standing', space, standing: loopStatus, sinceMs, appVersion, login: this.#login?.status });
+    const holder = { kind: 'standing', space, sinceMs, appVersion, isWorker: !browserGlobals.document } as const;
+    const answer = () => isAble() && this.post({ ...holder, standing: loopStatus, login: this.#login?.status });
     const stop = this.subscribe((message) => {
       if (message.space !== space) return;
       if (message.kind === 'question') answer();
-      else if (message.kind === 'standing' && (this.#versionsAheadOf(message) || message.sinceMs - sinceMs) < 0)
+      else if (message.kind === 'standing' && (this.#precedenceOver(message) || message.sinceMs - sinceMs) < 0)
         giveWay?.();
     });
     const begin = () =>
@@ -176,7 +179,7 @@ export class BrowserTabCoordinator extends SimpleEventEmitter<Message> {
       if (message.space !== space) return;
       if (message.kind === 'farewell') takeOver();
       if (message.kind !== 'standing') return;
-      if (this.#versionsAheadOf(message) > 0 && isAble()) return takeOver();
+      if (this.#precedenceOver(message) > 0 && isAble()) return takeOver();
       const { standing } = message;
       const reason = retiredVersionReason(this.#app, standing.appVersionMin);
       onStatus(reason ? { ...standing, state: 'outdated', reason, status: 410, error: 'app_outdated' } : standing);
@@ -191,8 +194,9 @@ export class BrowserTabCoordinator extends SimpleEventEmitter<Message> {
     probe();
   }
 
-  /** Zero if either tab names no app. */
-  #versionsAheadOf({ appVersion }: { readonly appVersion?: number | undefined }): number {
-    return this.#app && appVersion ? this.#app.version - appVersion : 0;
+  /** Positive if this tab should be the holder in place of that one. Versions count only if both tabs name an app. */
+  #precedenceOver({ appVersion, isWorker = false }: Extract<Message, { kind: 'standing' }>): number {
+    const versionsAhead = this.#app && appVersion ? this.#app.version - appVersion : 0;
+    return versionsAhead || Number(isWorker) - Number(!browserGlobals.document);
   }
 }
