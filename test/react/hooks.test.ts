@@ -248,11 +248,10 @@ it('hydrates the HTML of a server on a device that has a user and documents', as
   const { page, person, rows } = await scene({ _id: 'a', title: 'tea', text: 'green' });
   const server = `
     import { renderToString } from 'react-dom/server';
-    import { memoryStorage, openDevice } from './src/sdk/device/device.ts';
+    import { openDevice } from './src/sdk/device/device.ts';
     import { Everything } from './test/react/everything.tsx';
-    const device = openDevice([], { storage: memoryStorage() });
-    process.stdout.write(renderToString(<Everything device={device} name="${rows.name}" />));
-    device.close();`;
+    const device = openDevice('${world.urls[0]}');
+    process.stdout.write(renderToString(<Everything device={device} name="${rows.name}" />));`;
   const input = pageBundle(server, { platform: 'node', format: 'cjs', jsx: 'automatic' });
   const html = execFileSync(process.execPath, [], { input, encoding: 'utf8' });
   expect(html.replaceAll('&quot;', '')).toBe('<p>{state:connecting,title:loading,others:0}</p>');
