@@ -5,8 +5,8 @@
 
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { cp, readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { cp, mkdir, readFile, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { connect, type Database, type TercetClient } from '../../src/sdk/client/client.ts';
@@ -57,6 +57,20 @@ for (const framework of ['react-native', 'expo'] as const)
     const bundle = await bundleAndCompile({ framework, platform: 'ios', profile: 'hermes-stable', isWhole: true });
     expect(bundle).toContain('sqliteStorage');
   });
+
+test("expo builds the manual's device for the web without SQLite", { timeout: buildMs }, async () => {
+  const manual = await readFile(join(root, 'docs/apps/phones.md'), 'utf8');
+  for (const [, code, file] of manual.matchAll(/^```ts\n(\/\/ (\S+)\n.*?)^```/gms))
+    await writeFile(join(app, file!), code!);
+  const [entry, out] = [join(app, 'page.js'), join(app, 'web.js')];
+  await writeFile(entry, "import './tercet';");
+  // This stands in for the package's entry for pages, whose bundling would take most of the time.
+  const forPages = join(app, 'node_modules/tercet/dist/src/sdk/device/device.js');
+  await mkdir(dirname(forPages), { recursive: true });
+  await writeFile(forPages, 'export const openDevice = (...given) => console.log(JSON.stringify(given));');
+  await node(inNativeFolder('bundle.cjs'), JSON.stringify({ framework: 'expo', platform: 'web', entry, out }));
+  expect((await node(out)).stdout).toBe('["https://db.example"]\n');
+});
 
 const runs = casesOfRun<Omit<Build, 'platform'> & { readonly engine: PhoneEngine }>(
   [
