@@ -2,6 +2,7 @@
 
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { pageBundle } from '../client/page-bundle.ts';
+import { collect } from '../client/scene.ts';
 import { password } from '../device/world.ts';
 import { scripted } from '../engines/engine.ts';
 import { engines, TestBrowser } from '../engines/engines.ts';
@@ -138,8 +139,37 @@ describe.each(engines)('%s', (engine) => {
     await worker.evaluate(`(start(), device.signIn('ben', '${password}'))`);
     const next = await tab();
     await shown(next, '[device.user, notes.sync.state]').toEqual(['ben', 'synced']);
-    const session = await next.evaluate("device.request('/_session').then((response) => response.json())");
-    expect(session).toMatchObject({ userCtx: { name: 'ben' } });
+    const session = () => next.evaluate("device.request('/_session').then((response) => response.json())");
+    expect(await session()).toMatchObject({ userCtx: { name: 'ben' } });
+    await next.evaluate('device.close().then(() => device.signOut())');
+    expect(await session()).toMatchObject({ userCtx: { name: null } });
+  });
+
+  it('a worker stores and sends nothing until it has read who is signed in', async () => {
+    const { remote, syncedTab, worker } = await appWith('Web Worker');
+    await (await syncedTab()).close();
+    await worker.evaluate(`void (IDBKeyRange.bound = new Proxy(IDBKeyRange.bound, {
+      apply(bound, _, range) {
+        if (range[0][0] === 'owner' && !self.isReadable) throw new Error('unreadable');
+        return bound(...range);
+      },
+    }))`);
+    for (const call of ["start().put({ _id: 'a' })", "device.request('/_session')", 'device.shared().next()'])
+      await expect(worker.evaluate(call)).rejects.toThrow(/threw Error: unreadable/);
+    expect(await worker.evaluate('requests')).toEqual([]);
+    await worker.evaluate("(self.isReadable = true, notes.put({ _id: 'b' }).then(() => notes.sent()))");
+    expect(await collect(remote.all())).toMatchObject([{ _id: 'b' }]);
+  });
+
+  it('a worker says that the text of a draft is lost when its storage is full', async () => {
+    const { worker } = await appWith('Web Worker');
+    await worker.evaluate("(self.draft = start().draft('a')).ready");
+    const closing = worker.evaluate(`(
+      IDBObjectStore.prototype.put = () => { throw new DOMException('full', 'QuotaExceededError'); },
+      draft.change({ text: 'tea' }),
+      device.close()
+    )`);
+    await expect(closing).rejects.toThrow('no room left');
   });
 
   it('a worker that starts again has its checkpoints, and forgets the right replica', async () => {
