@@ -60,8 +60,9 @@ for (const framework of ['react-native', 'expo'] as const)
 
 test("expo builds the manual's device for the web without SQLite", { timeout: buildMs }, async () => {
   const manual = await readFile(join(root, 'docs/apps/phones.md'), 'utf8');
-  for (const [, code, file] of manual.matchAll(/^```ts\n(\/\/ (\S+)\n.*?)^```/gms))
-    await writeFile(join(app, file!), code!);
+  // The project's compiler would check files that end in .ts.
+  for (const [, code, file] of manual.matchAll(/^```ts\n(\/\/ (\S+)\.ts\n.*?)^```/gms))
+    await writeFile(join(app, `${file}.js`), code!);
   const [entry, out] = [join(app, 'page.js'), join(app, 'web.js')];
   await writeFile(entry, "import './tercet';");
   // This stands in for the package's entry for pages, whose bundling would take most of the time.
