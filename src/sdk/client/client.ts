@@ -22,6 +22,7 @@ import {
 import { newSharedDatabaseName } from './people/shared-database-names.ts';
 import { createJsonRequester, followSharedDatabases } from './people/shared-databases-feed.ts';
 import { catchHandlerForStatus, fetchOwnUserName, redeemInvitation } from './people/sharing-requests.ts';
+import { excludeFromProxies } from './reactive-proxies.ts';
 import { ClientCallBatcher } from './requests/client-call-batcher.ts';
 import { ClientCallExecutor, type ClientLibraryRequest, executorOfClient } from './requests/client-call-executor.ts';
 import { JsonHttpClient } from './requests/json-http-client.ts';
@@ -109,6 +110,7 @@ export class TercetClient {
 
   /** Use {@link connect}. */
   constructor(calls: ClientCallExecutor, { key, tabs }: { readonly key: string; readonly tabs: string | undefined }) {
+    excludeFromProxies(this);
     this.key = key;
     this.#calls = calls;
     executorOfClient.set(this, calls);

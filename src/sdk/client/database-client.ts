@@ -42,6 +42,7 @@ import {
   requestTitleChange,
 } from './people/sharing-requests.ts';
 import { QuorumError } from './quorums/quorum-error.ts';
+import { excludeFromProxies } from './reactive-proxies.ts';
 import type { ClientCallBatcher } from './requests/client-call-batcher.ts';
 import {
   type ClientCallExecutor,
@@ -120,6 +121,7 @@ export class DatabaseClient<Body extends object> {
     schema?: Schema<unknown>,
     { stableFields, upgrade }: ClientDatabaseOptions<Body> = {},
   ) {
+    excludeFromProxies(this);
     this.#schema = schema;
     this.name = database;
     // A component may make its `upgrade` anew in each render.

@@ -4,7 +4,9 @@ import { bytesToHex } from '../client/ids/random-ids.ts';
 import { extractUrlCredentials, parseAppOption, refuseMisplacedOptions } from '../client/input/options.ts';
 import { encodeUtf8 } from './core/edits.ts';
 import { BrowserDevice } from './open-device.ts';
+import { createPlaceholderDevice } from './placeholder-device.ts';
 import type { Addresses, Device, DeviceOptions } from './ports/device-types.ts';
+import { hasBrowserStorage } from './storage/browser-storage.ts';
 import { memoryStorage } from './storage/memory-storage.ts';
 
 // biome-ignore lint/performance/noBarrelFile: this is an entry of the package, which must name what callers need.
@@ -27,7 +29,8 @@ export { memoryStorage };
 
 /**
  * Opens the replica of this browser. It syncs with the first address, and with the next one when that fails. For tests it
- * takes a node of this process, and then keeps its replica in memory.
+ * takes a node of this process, and then keeps its replica in memory. Without IndexedDB and without `storage`, as on a server that
+ * renders the app, the device stays loading, and its reads and writes reject.
  * @example
  * const notes = openDevice(['https://n1.example', 'https://n2.example']).database<{ text: string }>('notes');
  * await notes.put({ _id: 'tea', text: 'green' });
@@ -48,6 +51,7 @@ export function openDevice(
   if (!urls.every((each) => typeof each === 'string'))
     throw new TypeError('openDevice needs URLs, a function or one node, not a list of nodes.');
   const storage = options.storage?.named?.(options.name) ?? options.storage;
+  if (!storage && !hasBrowserStorage()) return createPlaceholderDevice();
   return new BrowserDevice(isAsked ? addresses : urls, {
     ...signed,
     app: parseAppOption(options),

@@ -18,22 +18,19 @@ import type { SharedDatabase } from '../client/types/sharing-types.ts';
 import { viewForOptions } from './database/database-views.ts';
 import { createDeviceDatabase } from './database/device-database.ts';
 import { failuresOfLostSaves } from './database/draft-save-journal.ts';
-import {
-  type DeviceComponents,
-  OpenedDeviceDatabase,
-  openedDatabaseMarkerPrefix,
-  signedOutError,
-} from './database/open-device-database.ts';
+import { type DeviceComponents, OpenedDeviceDatabase, signedOutError } from './database/open-device-database.ts';
 import { databaseNameAfterSignIn } from './database/pending-databases.ts';
 import { DeviceSharingManager } from './database/sharing.ts';
 import { onWindowEvents } from './ports/browser.ts';
 import { SimpleEventEmitter } from './ports/change-emitter.ts';
 import type { Addresses, DatabaseOptions, Device, DeviceDatabase, DeviceOptions } from './ports/device-types.ts';
+import { StartupGate } from './startup-gate.ts';
 import { createBrowserStorage } from './storage/browser-storage.ts';
 import { DeviceReplica } from './storage/device-replica.ts';
 import { LoginTokenStore } from './storage/login-token.ts';
 import { flagDatabasePendingCreation, transactOnSharedDatabaseList } from './storage/shared-listing.ts';
 import { clearDeviceReplica, readSignedInUser, storeSignedInUser } from './storage/signed-in-user.ts';
+import { listStoredDatabases } from './storage/stored-databases.ts';
 import { DeviceHttpClient } from './sync/device-http-client.ts';
 import { signInWithPassword } from './sync/password-sign-in.ts';
 import { BrowserTabCoordinator } from './sync/tab-coordinator.ts';
@@ -48,7 +45,8 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
   readonly #opened: DeviceComponents['opened'] = new Set();
   readonly #open = new AbortController();
   readonly #tokens: LoginTokenStore;
-  #signingOut = Promise.resolve();
+  readonly #gate: StartupGate | undefined;
+  #signingOut: Promise<void>;
   #sharing: DeviceSharingManager | undefined;
 
   constructor(addresses: Addresses, options: DeviceOptions) {
@@ -56,7 +54,7 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
     const {
       name = 'tercet',
       onFault = () => {},
-      storage = createBrowserStorage(name),
+      storage = createBrowserStorage(name, onFault),
       user = options.credentials?.name,
     } = options;
     const amongTabs = options.storage ? undefined : name;
@@ -72,7 +70,14 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
       return this.#sharing;
     };
     const ofTab = { tab: randomHex(4), opened: this.#opened, newNames: new Set<string>() };
-    this.#components = { ...options, ...ofTab, storage, nodes, tabs, onFault, onWritten, sharing };
+    const read = async () => {
+      if (storage.notes.load) await storage.notes.load();
+      if (user === undefined) await readSignedInUser(storage, (owner) => this.#recover(owner));
+    };
+    this.#gate = storage.notes.load && new StartupGate(read);
+    this.#gate?.guardDevice(this);
+    const untilUserIsRead = this.#gate?.opened;
+    this.#components = { ...options, ...ofTab, untilUserIsRead, storage, nodes, tabs, onFault, onWritten, sharing };
     nodes.login.begin(user ?? storage.notes.get(userKey));
     tabs.subscribe((message) => {
       if (message.kind === 'session') {
@@ -80,9 +85,11 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
         void this.#switchUser(user ?? message.user);
       } else if (message.kind === 'standing' && message.login) nodes.login.note(message.login);
     });
-    onWindowEvents(['online'], this.#open.signal, () => this.#endSession());
-    if (user === undefined) readSignedInUser(storage, (owner) => this.#recover(owner)).catch(onFault);
-    this.#endSession();
+    // Pages and workers have separate notes, so a sign-in in one leaves the unfinished sign-out of the other.
+    const finishSignOut = () => this.#endSession(() => !user && Boolean(this.user ?? storage.notes.get(userKey)));
+    onWindowEvents(['online'], this.#open.signal, finishSignOut);
+    this.#signingOut = (untilUserIsRead ?? read)().catch(onFault);
+    finishSignOut();
   }
 
   get user(): string | undefined {
@@ -102,7 +109,10 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
     opened.applyOptions({ ...options, upgrade });
     this.#keepOpen(opened as OpenedDeviceDatabase<unknown>);
     const view = viewForOptions(opened.views, options);
-    view.calls ??= createDeviceDatabase(opened, view) as never;
+    if (!view.calls) {
+      view.calls = createDeviceDatabase(opened, view) as never;
+      this.#gate?.guardDatabase(view.calls);
+    }
     return view.calls as never;
   }
 
@@ -124,6 +134,7 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
   }
 
   async *shared(template?: string, call?: Call): AsyncIterable<readonly SharedDatabase[]> {
+    await this.#gate?.opened();
     yield* this.#components.sharing().shared(template, call);
   }
 
@@ -160,11 +171,8 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
     this.#endSession();
     // A write may have begun while the earlier ones were ending.
     await this.#flush();
-    for (const key of user === undefined ? [] : [...notes.keys()])
-      if (key.startsWith(openedDatabaseMarkerPrefix))
-        await clearDeviceReplica(
-          new DeviceReplica({ ...this.#components, user, database: key.slice(openedDatabaseMarkerPrefix.length) }),
-        );
+    for (const database of user === undefined ? [] : await listStoredDatabases(storage, user))
+      await clearDeviceReplica(new DeviceReplica({ ...this.#components, user, database }));
     // An initial title stays, as unsent edits do.
     await transactOnSharedDatabaseList(
       { ...this.#components, user },
@@ -204,6 +212,7 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
   }
 
   async close(): Promise<void> {
+    if (this.#gate) await this.#gate.opened().catch(this.#components.onFault);
     const failures = await this.#flush();
     this.#open.abort();
     for (const database of this.#opened) database.close();
@@ -238,9 +247,12 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
       throw invalidCallError('This call takes a name and password, unless the device has the option `token`.');
   }
 
-  /** Repeats a sign-in or sign-out that the browser has lost from `localStorage`. */
+  /** Repeats a sign-in or sign-out that the browser has lost from `localStorage`, or that a worker has made. */
   #recover(owner: string | undefined): void {
-    if (owner !== this.user) this.#announce(owner).catch(this.#components.onFault);
+    if (owner === this.user) return;
+    // A worker has no news for the pages, and its writes still wait at the gate.
+    if (this.#gate) this.#startAs(owner);
+    else this.#announce(owner).catch(this.#components.onFault);
   }
 
   async #announce(user: string | undefined): Promise<void> {
@@ -251,6 +263,10 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
 
   async #switchUser(user: string | undefined): Promise<void> {
     await this.#flush();
+    this.#startAs(user);
+  }
+
+  #startAs(user: string | undefined): void {
     if (this.#open.signal.aborted) return;
     this.#components.nodes.login.begin(user);
     for (const database of this.#opened) {
@@ -272,9 +288,10 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
     return Promise.all(flushes.map((flushing) => flushing.catch(report))) as Promise<Error[]>;
   }
 
-  #endSession(): void {
+  #endSession(hasNewLogin = () => false): void {
     const { nodes, onFault, storage } = this.#components;
     const end = async () => {
+      if (hasNewLogin()) return;
       if (
         storage.notes.get(pendingSignOutKey) &&
         (await nodes.requestSessionAt(await nodes.urls(), { method: 'DELETE' }))

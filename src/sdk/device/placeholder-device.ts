@@ -26,10 +26,11 @@ function each<Name extends string, Call>(names: readonly Name[], call: Call): Re
 export function createPlaceholderDevice(): Device {
   const key = randomHex();
   return {
-    ...each(['signIn', 'signOut', 'signUp', 'changePassword', 'deleteAccount'], reject),
+    ...each(['signIn', 'signOut', 'signUp', 'changePassword', 'resetPassword', 'deleteAccount'], reject),
     ...each(['join', 'deleteDatabase', 'request'], reject),
     key,
     user: undefined,
+    login: { hasEnded: false, subscribe },
     database: (name) => createPlaceholderDatabase(name, `${key} ${name}`),
     newDatabase: (template, id) => newSharedDatabaseName(template, undefined, id),
     shared: rejectingLoop,

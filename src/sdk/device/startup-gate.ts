@@ -7,7 +7,7 @@
 
 import type { Device, DeviceDatabase } from './ports/device-types.ts';
 
-const deviceCalls = 'signIn signOut changePassword deleteAccount join deleteDatabase request';
+const deviceCalls = 'signIn signOut changePassword resetPassword deleteAccount join deleteDatabase request';
 const databaseCalls = 'invite withdraw people setRight setTitle leave mayWrite forget';
 
 export class StartupGate {

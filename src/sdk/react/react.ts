@@ -3,6 +3,7 @@
  * `preact/compat`. A bundler drops the hooks that a page does not use.
  */
 
+import { connectingStatus } from '../device/ports/connecting-status.ts';
 import type { Device, DeviceDatabase, SyncStatus } from '../device/ports/device-types.ts';
 import { useWatched } from './external-store.ts';
 
@@ -13,18 +14,6 @@ export { type LiveDraft, useDraft } from './use-draft.ts';
 export { type Live, type LiveShared, useLive, useShared } from './use-live.ts';
 export { type Peer, usePresence } from './use-presence.ts';
 export { type LiveText, useSharedText } from './use-shared-text.ts';
-
-const connecting: SyncStatus<never> = {
-  state: 'connecting',
-  reason: undefined,
-  node: undefined,
-  isOutdated: false,
-  isFilled: false,
-  isLoading: true,
-  unsent: 0,
-  delayed: [],
-  refused: [],
-};
 
 /**
  * The person who is signed in on the device. It is undefined on a server, and while React hydrates.
@@ -54,5 +43,5 @@ export function useLogin(device: Pick<Device, 'key' | 'login' | 'subscribe' | 'u
 export function useSync<Body extends object>(
   database: Pick<DeviceDatabase<Body>, 'key' | 'subscribe' | 'sync'>,
 ): SyncStatus<Body> {
-  return useWatched<SyncStatus<Body>>(database, () => database.sync, connecting);
+  return useWatched<SyncStatus<Body>>(database, () => database.sync, connectingStatus);
 }

@@ -5,6 +5,7 @@ import { parseRevisionHistory } from '../../../core/sync/synced-document.ts';
 import { invalidCallError } from '../../client/client-errors.ts';
 import { checkSpreadIsJson, type JsonStrictness } from '../../client/input/json-checks.ts';
 import { checkCallOptions, refuseMisplacedOptions } from '../../client/input/options.ts';
+import { unwrapProxy } from '../../client/reactive-proxies.ts';
 import { abortableSleep } from '../../client/requests/waiting.ts';
 import type { Call } from '../../client/types/client-types.ts';
 import {
@@ -174,7 +175,7 @@ export function createDeviceDatabase<Body extends object>(
       checkDeviceDocumentId(id);
       if (seen._rev !== undefined && !parseRevision(seen._rev)) throw invalidCallError('Invalid rev format');
       checkSpreadIsJson(fields, database.strictness);
-      const read = database.reads.get(seen);
+      const read = database.reads.get(unwrapProxy(seen));
       // A program may write the revision of its last save into the document.
       const shown = read?.rev === seen._rev ? read : undefined;
       const saving = {
@@ -184,7 +185,7 @@ export function createDeviceDatabase<Body extends object>(
         wanted: validateAndSerializeDocument({ ...seen, ...fields }, database.strictness),
         named: Object.keys({ ...fields }),
         shown,
-        reader: shown && seen,
+        reader: shown && unwrapProxy(seen),
       };
       const store = database.writer();
       const checking = checkBodyInView(view, saving.wanted);

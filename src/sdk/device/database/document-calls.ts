@@ -11,6 +11,7 @@ import type { UpdateAll } from '../../client/documents/update-all.ts';
 import { randomHex } from '../../client/ids/random-ids.ts';
 import { idAndRevisionOf } from '../../client/input/id-and-revision.ts';
 import { checkPatchIsJson, checkSpreadIsJson } from '../../client/input/json-checks.ts';
+import { unwrapProxy } from '../../client/reactive-proxies.ts';
 import { attachmentUrlPath } from '../../client/requests/url-paths.ts';
 import type { Call, ChangesOptions, New, Query, WriteOptions, Written } from '../../client/types/client-types.ts';
 import {
@@ -132,7 +133,7 @@ export function createDeviceDocumentCalls<Body extends object>(
       const named = idAndRevisionOf(document);
       return put({ ...named, _deleted: true }, options, {
         sides: database.sideReads.sidesRemovedBy(named._id, document),
-        shownSides: database.shownSides.get(document),
+        shownSides: database.shownSides.get(unwrapProxy(document)),
       });
     },
 

@@ -13,6 +13,11 @@ export function journalDraftSaves(
   saves: readonly DraftSave[],
   failure?: Error,
 ): void {
+  // A worker has no journal, because its notes are in the same storage as the replica.
+  if (options.storage.notes.load) {
+    if (failure && saves.length > 0) failuresOfLostSaves.add(failure);
+    return;
+  }
   try {
     options.storage.notes.set(`saves ${space}${draft}`, saves.length > 0 ? JSON.stringify(saves) : undefined);
   } catch (error) {

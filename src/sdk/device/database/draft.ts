@@ -41,6 +41,8 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
   /** `value` as it was at the last save, and the revision from which it comes. */
   #seen: this['value'] | undefined;
   #rev: RevisionId | undefined;
+  /** A copy of `#seen`, because a form may change a list in place, and then give it to `change` again. */
+  #seenJson = '{}';
   /** The latest `#rev`, also after the document was deleted or has left the selector. */
   #lastRev: RevisionId | undefined;
   /** The last version of the document. The next change goes on from it when somebody else has deleted it, or moved it out of the selector. */
@@ -117,13 +119,15 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
 
   /** On a device that is still full, the text of an earlier draft is only in the journal. This draft goes on with it. */
   #begin(): void {
+    // A worker learns who is signed in while the draft opens.
+    if (this.#replica.options.user === undefined) this.#replica = this.#database.link.replica;
     this.#follow();
     for (const [saves, remove] of readJournaledDraftSaves(this.#replica)) {
       if (saves[0]?.id !== this.#id || !this.#hasStoredAll) continue;
       this.#saves.push(...saves);
       this.#rev = saves[0].rev;
       this.value = { ...JSON.parse(saves.at(-1)!.wanted), _id: this.#id };
-      this.#seen = this.value;
+      this.#setSeen(this.value);
       remove();
       this.#savePeriodically();
       this.notify();
@@ -136,7 +140,7 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
     this.#replica = replica;
     this.#rev = shown?.rev;
     this.value = shown && this.#database.documentOf(this.#id, shown);
-    this.#seen = this.value;
+    this.#setSeen(this.value);
   }
 
   #savePeriodically(): void {
@@ -183,12 +187,18 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
   async #queueChanges(): Promise<void> {
     const [before, value] = [this.#seen, this.value];
     if (value === before) return;
-    const [seen, wanted] = [validateAndSerializeDocument(before ?? {}), validateAndSerializeDocument(value)];
+    const seen = validateAndSerializeDocument(JSON.parse(this.#seenJson));
+    const wanted = validateAndSerializeDocument(value);
     const checking = checkBodyInView(this.#view, wanted);
     if (checking) await checking;
     if (this.#seen !== before) return this.#queueChanges();
     this.#saves.push({ id: this.#id, rev: this.#rev, seen, wanted, step: [this.#name, ++this.#number] });
+    this.#setSeen(value, wanted);
+  }
+
+  #setSeen(value: this['value'], json = JSON.stringify(value ?? {})): void {
     this.#seen = value;
+    this.#seenJson = json;
   }
 
   #journal(): void {
@@ -225,7 +235,7 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
     this.#earlier = undefined;
     if (JSON.stringify(document) === JSON.stringify(this.value) && (document || !this.isErased)) return;
     this.value = document;
-    this.#seen = this.value;
+    this.#setSeen(this.value);
     this.notify();
   }
 }

@@ -22,6 +22,7 @@ import type { DatabaseOptions, DeviceOptions, Draft, Refused, SyncStatus } from 
 import { StorageFullError } from '../ports/storage.ts';
 import { DeviceReplica, type DeviceReplicaOptions } from '../storage/device-replica.ts';
 import { clearDeviceReplica, transferAnonymousEdits } from '../storage/signed-in-user.ts';
+import { noteOpenedDatabase } from '../storage/stored-databases.ts';
 import type { DeviceHttpClient } from '../sync/device-http-client.ts';
 import type { DeviceSyncContext } from '../sync/sync-link.ts';
 import { notSignedInFailure, type SyncLoopStatus, startSyncLoop } from '../sync/sync-loop.ts';
@@ -48,6 +49,8 @@ export interface DeviceComponents
   readonly newNames: Set<string>;
   /** Sharing asks the nodes for the person's list of databases, so it starts with its first use. */
   readonly sharing: () => DeviceSharingManager;
+  /** Only in a worker; see startup-gate.ts. */
+  readonly untilUserIsRead: (() => Promise<void>) | undefined;
 }
 
 export type DeviceWriteRunner = <Result>(write: (replica: DeviceReplica) => Promise<Result>) => Promise<Result>;
@@ -371,8 +374,9 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   }
 
   async #load(link: DeviceSyncContext): Promise<void> {
-    const { onFault, tabs } = this.#components;
+    const { onFault, tabs, untilUserIsRead } = this.#components;
     const { replica } = link;
+    if (untilUserIsRead) await untilUserIsRead();
     await replica.catchUp();
     // A database that was closed meanwhile has stopped following its replica.
     if (link === this.link) this.#facts = replica.pages.facts;
@@ -404,7 +408,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   async #recoverEdits(replica: DeviceReplica): Promise<void> {
     await takeUpEdits(replica);
     if (replica.options.user === undefined) return;
-    this.#components.storage.notes.set(openedDatabaseMarkerPrefix + this.name, '');
+    noteOpenedDatabase(this.#components.storage, this.name);
     const from = this.#replicaOf(undefined);
     await takeUpEdits(from);
     await transferAnonymousEdits({ from, to: replica });
@@ -502,6 +506,3 @@ function nameDocumentInUpgradeError(error: Error, id: string): void {
 function hasSyncedSelectors({ isFilled = false, selectors = [''] }: DeviceSyncMetadata, wanted: readonly string[]) {
   return isFilled && (!selectors[0] || wanted.every((each) => selectors.includes(each)));
 }
-
-/** Begins the key in `storage.notes` for each database that a person has opened, in whichever tab. */
-export const openedDatabaseMarkerPrefix = 'database ';
