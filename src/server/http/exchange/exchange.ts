@@ -37,8 +37,8 @@ import type { RequestForwarder } from './forwarder.ts';
 import type { HttpCounters } from './http-counters.ts';
 import type { ParsedMemoryAdmitter } from './json-body.ts';
 import { documentBodyDepthMax, parsedMemoryAdmitter, parseJsonBody } from './json-body.ts';
-import { httpLimitsInForce } from './stored-http-settings.ts';
 import type { PausedTemplateWatches } from './paused-template-watches.ts';
+import { httpLimitsInForce } from './stored-http-settings.ts';
 
 export interface HttpServerState {
   readonly services: NodeServices;
