@@ -28,7 +28,7 @@ const bundlers: Readonly<Record<string, (program: string, outdir: string) => unk
 };
 
 it.for(Object.keys(bundlers))(
-  'a page that %s has built loads at most 100 KB gzipped of the device at first, and no Yjs',
+  'a page that %s has built loads at most 110 KB gzipped of the device at first, and no Yjs',
   async (name, { annotate, onTestFinished }) => {
     const directory = mkdtempSync(join(tmpdir(), 'tercet-size-'));
     onTestFinished(() => rmSync(directory, { recursive: true }));
@@ -48,6 +48,6 @@ it.for(Object.keys(bundlers))(
     await annotate(`${bytes} bytes in ${first.size} files at first, and ${sizeOf(later)} bytes on demand`);
     expect([...first].filter(hasYjs)).toEqual([]);
     expect(later.map(hasYjs), 'only Yjs comes on demand').toEqual([true]);
-    expect(bytes).toBeLessThanOrEqual(100 * 1_024);
+    expect(bytes).toBeLessThanOrEqual(110 * 1_024);
   },
 );

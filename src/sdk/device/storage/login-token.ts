@@ -5,6 +5,7 @@
  */
 
 import type { DeviceStorage } from '../ports/storage.ts';
+import { singlePageWrite, storeSinglePage } from './single-page.ts';
 
 export interface LoginToken {
   readonly user: string;
@@ -46,9 +47,7 @@ export class LoginTokenStore {
   }
 
   async store(login: LoginToken | undefined): Promise<void> {
-    // A full device can still remove the former token.
-    await this.#write(undefined);
-    if (login) await this.#write(login);
+    await storeSinglePage(this.#storage, tokenPage.space, login && JSON.stringify(login)).catch(this.#onFault);
     this.held = login;
   }
 
@@ -57,15 +56,10 @@ export class LoginTokenStore {
     const former = this.held;
     if (former?.token !== sent) return;
     this.held = { ...former, token };
-    void this.#write(this.held, JSON.stringify(former));
-  }
-
-  /** @param expected the text that the write may replace */
-  #write(login: LoginToken | undefined, expected?: string): Promise<void> {
-    const added = login ? [{ number: 0, epoch: '', facts: { sequence: 0 }, text: JSON.stringify(login) }] : [];
-    return this.#storage
-      .pages({ ...tokenPage, access: expected ? 'relaxed' : 'durable' }, ([page]) =>
-        expected && page?.text !== expected ? undefined : { added, removed: [0] },
+    const write = singlePageWrite(JSON.stringify(this.held));
+    this.#storage
+      .pages({ ...tokenPage, access: 'relaxed' }, ([page]) =>
+        page?.text === JSON.stringify(former) ? write : undefined,
       )
       .catch(this.#onFault);
   }

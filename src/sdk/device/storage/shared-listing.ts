@@ -6,6 +6,7 @@
 
 import type { SharedDatabase } from '../../client/types/sharing-types.ts';
 import type { DeviceReplicaOptions } from './device-replica.ts';
+import { singlePageWrite } from './single-page.ts';
 
 type Titles = Readonly<Record<string, string | undefined>> | undefined;
 
@@ -48,7 +49,7 @@ export async function transactOnSharedDatabaseList(
     // A title leaves with its database.
     for (const titles of [listing.titles, listing.initialTitles] as Record<string, unknown>[])
       for (const name in titles) if (!listing.rights[name]) delete titles[name];
-    return { added: [{ number: 0, epoch: '', facts: { sequence: 0 }, text: JSON.stringify(listing) }], removed: [0] };
+    return singlePageWrite(JSON.stringify(listing));
   });
   if (changed) onWritten(space);
   return listing;

@@ -7,15 +7,14 @@ import { recordReturnedValues } from '../core/returned-values.ts';
 import type { DeviceStorage } from '../ports/storage.ts';
 import { attachmentHashesOf } from './attachment-store.ts';
 import type { DeviceReplica } from './device-replica.ts';
+import { storeSinglePage } from './single-page.ts';
 
 /** One page has the name of the person who is signed in, which is empty for nobody. */
 const signedInUserPage = { space: 'owner', from: 0, limit: 1 };
 
 /** Stores the name durably. A browser may write `localStorage` a minute late, and loses that write when it is killed. */
-export async function storeSignedInUser(storage: DeviceStorage, text = ''): Promise<void> {
-  // A full device can still remove the former name.
-  for (const added of [[], [{ number: 0, epoch: '', facts: { sequence: 0 }, text }]])
-    await storage.pages({ ...signedInUserPage, access: 'durable' }, () => ({ added, removed: [0] }));
+export function storeSignedInUser(storage: DeviceStorage, text = ''): Promise<void> {
+  return storeSinglePage(storage, signedInUserPage.space, text);
 }
 
 /** Calls back if a name is stored, before any tab can store another one. */

@@ -4,6 +4,7 @@
  */
 
 import type { DeviceStorage, SynchronousKeyValueStore } from '../ports/storage.ts';
+import { singlePageWrite } from './single-page.ts';
 
 const notesPage = { space: 'notes', from: 0, limit: 1 };
 
@@ -23,7 +24,7 @@ export function createWorkerNotes(
         const changes = [...unsaved];
         await pages({ ...notesPage, access: 'relaxed' }, ([page]) => {
           const text = JSON.stringify({ ...JSON.parse(page?.text ?? '{}'), ...Object.fromEntries(changes) });
-          return { added: [{ number: 0, epoch: '', facts: { sequence: 0 }, text }], removed: [0] };
+          return singlePageWrite(text);
         });
         for (const [key, text] of changes) if (unsaved.get(key) === text) unsaved.delete(key);
       }
