@@ -13,8 +13,8 @@ const onOtherSite = (url: string) => url.replace('//127.0.0.1', '//localhost');
 const storedTokens = (tab: Tab, name: string) =>
   tab.evaluate(`new Promise((resolve) => {
     indexedDB.open('${name}').onsuccess = ({ target: { result } }) => {
-      const reading = result.transaction('pages').objectStore('pages').count(['login', 0]);
-      reading.onsuccess = () => (result.close(), resolve(reading.result));
+      const reading = result.transaction('pages').objectStore('pages').get(['owner', 0]);
+      reading.onsuccess = () => (result.close(), resolve(reading.result.epoch ? 1 : 0));
     };
   })`);
 
@@ -33,6 +33,11 @@ describe.each(engines)('%s', (engine) => {
     await stored().toBe('one');
     await second.reload();
     expect(await second.evaluate(`device.request('/${name}').then(({ status }) => status)`)).toBe(200);
+
+    // A browser that was killed lacks `localStorage`, so its next tab announces the stored user.
+    await first.evaluate('localStorage.clear()');
+    await shown(await browser.open(onOtherSite(url)), 'device.user').toBe('ann');
+    expect(await first.evaluate(`device.request('/${name}').then(({ status }) => status)`)).toBe(200);
 
     const { tercet } = world.scene;
     await tercet.resetPassword((await tercet.createResetCode('ann')).code, 'stolen');

@@ -3,7 +3,7 @@
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { openNode } from '../../src/node.ts';
 import { connect, type TercetClient } from '../../src/sdk/client/client.ts';
-import { memoryStorage, openDevice, StorageFullError } from '../../src/sdk/device/device.ts';
+import { type DeviceStorage, memoryStorage, openDevice, StorageFullError } from '../../src/sdk/device/device.ts';
 import { admin } from '../client/scene.ts';
 import { ask } from '../conformance/node-requests.ts';
 import { idsIn, LoneNode } from './lone-node.ts';
@@ -51,6 +51,15 @@ async function signedIn(storage = memoryStorage()) {
   return { ...phone, name, remote, visit };
 }
 
+async function storedToken(storage: DeviceStorage): Promise<string | undefined> {
+  let token: string | undefined;
+  await storage.pages({ space: 'owner', from: 0, limit: 1, access: 'read' }, ([page]) => {
+    token = page?.epoch;
+    return undefined;
+  });
+  return token;
+}
+
 const [stays, hasEnded] = [
   ['synced', false],
   ['signed-out', true],
@@ -77,6 +86,20 @@ it('gives users the days of `login_days`, and server admins the time of the opti
   for (const days of [29, 29, 31]) {
     passDays(days);
     expect(await visit()).toEqual(days < 30 ? stays : hasEnded);
+  }
+});
+
+it('gives the longer time to a login that is in use, and brings no ended one back', async () => {
+  const ended = await signedIn();
+  await ended.device.close();
+  passDays(20);
+  const used = await signedIn();
+  await used.device.close();
+  await ask(lone.node, `PUT ${loginDays}`, '30', asAdmin);
+  expect(await ended.visit()).toEqual(hasEnded);
+  for (const days of [0.5, 20]) {
+    passDays(days);
+    expect(await used.visit()).toEqual(stays);
   }
 });
 
@@ -147,7 +170,19 @@ it('stores no token after a sign-out, also when another tab gets a renewal later
     return answer;
   };
   expect((await other.device.request('/_session')).headers.has('tercet-login')).toBe(true);
-  await storage.pages({ space: 'login', from: 0, limit: 1, access: 'read' }, (pages) => void expect(pages).toEqual([]));
+  expect(await storedToken(storage)).toBe('');
+});
+
+it('stays signed out when a sign-out overtakes a sign-in', async () => {
+  const { device, line, name, storage } = await signedIn();
+  line.fetch = async (url, init) => {
+    line.fetch = lone.fetch;
+    await device.signOut();
+    return lone.fetch(url, init);
+  };
+  await expect(device.signIn(name, 'first')).rejects.toMatchObject({ status: 401 });
+  const { userCtx } = (await (await device.request('/_session')).json()) as { userCtx: object };
+  expect([device.user, await storedToken(storage), userCtx]).toMatchObject([undefined, '', { name: null }]);
 });
 
 it('sends the edits of a full device, which cannot store its token', async () => {
@@ -155,7 +190,7 @@ it('sends the edits of a full device, which cannot store its token', async () =>
   const pages: typeof storage.pages = (range, decide) =>
     storage.pages(range, (found) => {
       const write = decide(found);
-      if (range.space === 'login' && write?.added[0]) throw new StorageFullError();
+      if (range.space === 'owner' && write?.added[0]) throw new StorageFullError();
       return write;
     });
   const { line, notes, remote } = await signedIn({ ...storage, pages });

@@ -123,8 +123,8 @@ test('a written size of requests lets larger attachments in, and the size withou
 test('the settings of CORS read back while it is off, and a list of methods keeps the others out', async () => {
   await configure({ 'cors/credentials': 'false', 'cors/max_age': '7', 'cors/methods': 'GET', 'cors/headers': 'x-own' });
   await configure({ 'chttpd/enable_cors': 'true', 'cors/origins': 'https://a.example' });
-  const preflight = (method: string) =>
-    ask(cluster.urls[0]!, 'OPTIONS /', undefined, {
+  const preflight = (method: string, path = '/') =>
+    ask(cluster.urls[0]!, `OPTIONS ${path}`, undefined, {
       origin: 'https://a.example',
       'access-control-request-method': method,
     });
@@ -134,7 +134,7 @@ test('the settings of CORS read back while it is off, and a list of methods keep
       headers.get(`access-control-${name}`),
     ),
   ).toEqual([null, '7', 'GET, HEAD', expect.stringContaining('x-own')]);
-  expect((await preflight('DELETE')).status).toBe(405);
+  expect([(await preflight('DELETE')).status, (await preflight('DELETE', '/_session')).status]).toEqual([405, 204]);
 });
 
 test.each([

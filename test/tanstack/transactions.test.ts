@@ -12,7 +12,7 @@ import { admin } from '../client/scene.ts';
 import { newcomer, PeopleWorld } from '../device/people-world.ts';
 import { sizeOfRun } from '../runner/cases.ts';
 
-type Card = { title: string; votes: number; nested: { votes: number }; labels: string[] };
+type Card = { title: string; votes: number; nested: { votes: number }; labels: string[]; editedAt?: number };
 type Kind = 'client' | 'device';
 
 const world = new PeopleWorld([undefined]);
@@ -21,6 +21,7 @@ const templates = {
   ledger: { strategy: 'single-leader' },
   plain: { strategy: 'multi-leader', resolver: 'merge' },
   latest: { strategy: 'multi-leader', fields: { '*': 'latest' } },
+  timed: { strategy: 'multi-leader', fields: { '*': 'latest', editedAt: 'latest' } },
   counted: { strategy: 'multi-leader', fields: { votes: 'counter', 'nested.votes': 'counter', labels: 'set' } },
 };
 beforeAll(async () => {
@@ -210,4 +211,23 @@ it('a device counts three votes that are not optimistic under the rule `counter`
     );
     expect([errors.filter((error) => !error).length, cards.get('a')!.votes]).toEqual([votes, votes]);
   }
+});
+
+it.each([
+  ['an object that replaces null', 'latest', { nested: null }, { nested: { votes: 1 } }],
+  ['an item of a set', 'counted', { labels: [{ votes: 0 }] }, { labels: [{ votes: 1 }] }],
+] as const)('a device rejects an outdated increment inside %s', async (_, template, before, after) => {
+  const { cards } = await scene('device', template);
+  const set = (fields: object) =>
+    outcomeOf(cards.update('a', { optimistic: false }, (draft) => void Object.assign(draft, structuredClone(fields))));
+  await set(before);
+  expect(await Promise.all([set(after), set(after)])).toEqual([undefined, expect.any(ConflictError)]);
+});
+
+it('a device takes each outdated number for a field that the rules name as `latest`', async () => {
+  const { cards } = await scene('device', 'timed');
+  const edit = (editedAt: number) =>
+    outcomeOf(cards.update('a', { optimistic: false }, (draft) => void Object.assign(draft, { editedAt })));
+  expect(await Promise.all([edit(1), edit(2), edit(3)])).toEqual([undefined, undefined, undefined]);
+  expect(cards.get('a')).toMatchObject({ editedAt: 3 });
 });

@@ -27,10 +27,10 @@ import type { Addresses, DatabaseOptions, Device, DeviceDatabase, DeviceOptions 
 import { StartupGate } from './startup-gate.ts';
 import { createBrowserStorage } from './storage/browser-storage.ts';
 import { DeviceReplica } from './storage/device-replica.ts';
-import { LoginTokenStore } from './storage/login-token.ts';
 import { flagDatabasePendingCreation, transactOnSharedDatabaseList } from './storage/shared-listing.ts';
-import { clearDeviceReplica, readSignedInUser, storeSignedInUser } from './storage/signed-in-user.ts';
 import { listStoredDatabases } from './storage/stored-databases.ts';
+import { StoredLogin } from './storage/stored-login.ts';
+import { clearDeviceReplica } from './storage/user-replicas.ts';
 import { DeviceHttpClient } from './sync/device-http-client.ts';
 import { signInWithPassword } from './sync/password-sign-in.ts';
 import { BrowserTabCoordinator } from './sync/tab-coordinator.ts';
@@ -44,9 +44,12 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
   readonly #components: DeviceComponents;
   readonly #opened: DeviceComponents['opened'] = new Set();
   readonly #open = new AbortController();
-  readonly #tokens: LoginTokenStore;
+  readonly #stored: StoredLogin;
   readonly #gate: StartupGate | undefined;
   #signingOut: Promise<void>;
+  /** Of this tab and of the others. */
+  #signOutCount = 0;
+  #storingSignIn: Promise<void> | undefined;
   #sharing: DeviceSharingManager | undefined;
 
   constructor(addresses: Addresses, options: DeviceOptions) {
@@ -58,8 +61,8 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
       user = options.credentials?.name,
     } = options;
     const amongTabs = options.storage ? undefined : name;
-    this.#tokens = new LoginTokenStore(storage, onFault);
-    const nodes = new DeviceHttpClient(addresses, options, this.#tokens, amongTabs);
+    this.#stored = new StoredLogin(storage, onFault);
+    const nodes = new DeviceHttpClient(addresses, options, this.#stored, amongTabs);
     const tabs = new BrowserTabCoordinator(amongTabs, options.app, nodes.login);
     const onWritten = (space: string) => {
       tabs.post({ kind: 'written', space });
@@ -72,7 +75,7 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
     const ofTab = { tab: randomHex(4), opened: this.#opened, newNames: new Set<string>() };
     const read = async () => {
       if (storage.notes.load) await storage.notes.load();
-      if (user === undefined) await readSignedInUser(storage, (owner) => this.#recover(owner));
+      if (user === undefined) await this.#stored.read((owner) => this.#recover(owner));
     };
     this.#gate = storage.notes.load && new StartupGate(read);
     this.#gate?.guardDevice(this);
@@ -81,7 +84,8 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
     nodes.login.begin(user ?? storage.notes.get(userKey));
     tabs.subscribe((message) => {
       if (message.kind === 'session') {
-        this.#tokens.held = message.token;
+        if (message.user === undefined) this.#signOutCount += 1;
+        this.#stored.hear(message.token);
         void this.#switchUser(user ?? message.user);
       } else if (message.kind === 'standing' && message.login) nodes.login.note(message.login);
     });
@@ -143,7 +147,8 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
   }
 
   async signIn(given?: string, password?: string): Promise<void> {
-    const { nodes, onFault, storage } = this.#components;
+    const { nodes, storage } = this.#components;
+    const signOutCount = this.#signOutCount;
     let name = given;
     let token: string | undefined;
     this.#checkSignInArguments(given);
@@ -155,18 +160,25 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
       );
     }
     if (!name) throw signedOutError('did_not_happen');
-    await this.#tokens.store(token ? { user: name, token } : undefined);
-    await storeSignedInUser(storage, name).catch(onFault);
-    await this.#announce(name);
+    if (signOutCount !== this.#signOutCount) {
+      // The sign-out may have reached the nodes before they set the cookie.
+      if (this.user === undefined) await this.signOut();
+      throw signedOutError('did_not_happen');
+    }
+    this.#storingSignIn = this.#stored.store(name, token).then(() => this.#announce(name));
+    await this.#storingSignIn.finally(() => {
+      this.#storingSignIn = undefined;
+    });
   }
 
   async signOut(): Promise<void> {
+    this.#signOutCount += 1;
+    if (this.#storingSignIn) await Promise.allSettled([this.#storingSignIn]);
     const { user } = this;
-    const { nodes, onFault, storage } = this.#components;
+    const { nodes, storage } = this.#components;
     const { notes } = storage;
     if (!nodes.hasToken) notes.set(pendingSignOutKey, 'yes');
-    await storeSignedInUser(storage).catch(onFault);
-    await this.#tokens.store(undefined);
+    await this.#stored.store();
     await this.#announce(undefined);
     this.#endSession();
     // A write may have begun while the earlier ones were ending.
@@ -257,7 +269,7 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
 
   async #announce(user: string | undefined): Promise<void> {
     this.#components.storage.notes.set(userKey, user);
-    this.#components.tabs.post({ kind: 'session', user, token: this.#tokens.held });
+    this.#components.tabs.post({ kind: 'session', user, token: this.#stored.held });
     await this.#switchUser(user);
   }
 

@@ -103,7 +103,7 @@ export async function createAccessControl(context: AccessControlContext): Promis
   // An app chooses only for its users. A server admin's login opens every database.
   const sessionMsOf = (name: string) =>
     (admins.find(name) ? undefined : userLoginMsOf(context.settings?.sections())) ?? context.sessionMs;
-  const cookies = createSessionCookieSigner(context.loginKeys, sessionMsOf, context);
+  const cookies = createSessionCookieSigner(context.loginKeys, context.sessionMs, { ...context, sessionMsOf });
   const peerProofVerifier =
     context.peerSecrets.length === 0 ? undefined : createPeerAuthProofVerifier(context.peerSecrets, clock);
   const withoutCredentials = admins.areNamed ? anonymous : adminParty;

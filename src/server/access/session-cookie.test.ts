@@ -2,16 +2,17 @@ import { expect, test } from 'vitest';
 import { createSessionCookieSigner } from './session-cookie.ts';
 
 const minutes = 60_000;
-const cookies = createSessionCookieSigner(['a secret of the cluster'], () => 10 * minutes);
+const cookies = createSessionCookieSigner(['a secret of the cluster'], 10 * minutes);
 const now = 1_800_000_000_000;
 const header = (setCookie: string) => setCookie.split(';')[0]!;
 
 test('a cookie tells every node with the secret who it was issued to', () => {
   const cookie = header(cookies.issue('änna: b;c', ['tag'], now));
-  const elsewhere = createSessionCookieSigner(['a secret of the cluster'], () => 5 * minutes);
+  const elsewhere = createSessionCookieSigner(['a secret of the cluster'], 5 * minutes);
   expect(elsewhere.read(`other=1; ${cookie}; more=2`, now)).toEqual({
     name: 'änna: b;c',
     issuedAt: now,
+    lifeMs: 5 * minutes,
     keyIndex: 0,
     tag: 'tag',
   });
@@ -62,5 +63,5 @@ test.each([
 
 test('another secret, as after its change, ends all sessions', () => {
   const cookie = header(cookies.issue('anna', ['tag'], now));
-  expect(createSessionCookieSigner(['another secret'], () => 10 * minutes).read(cookie, now)).toBeUndefined();
+  expect(createSessionCookieSigner(['another secret'], 10 * minutes).read(cookie, now)).toBeUndefined();
 });

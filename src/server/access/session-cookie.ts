@@ -4,6 +4,9 @@
  *
  *   AuthSession=<name in base64url>.<issued, ms in base 36>.<tag>.<signature>
  *
+ * A login that is longer than the node's option allows has `-<its length, ms in base 36>` behind `issued`. So a longer setting brings
+ * no ended login back.
+ *
  * While the secret is rotated, a second `.<tag>.<signature>` follows, for the new key (key-ring.ts).
  *
  * `tag` is derived from the password or its hash, so a new password ends all sessions of the old one. A single cookie
@@ -19,11 +22,13 @@ const renewalMs = 60_000;
 const nameLengthMax = 1_024;
 /** A limit, because each cookie costs the check of a signature. */
 const cookiesMax = 8;
-const cookiePattern = /^([\w-]+)\.([0-9a-z]{1,11})\.([\w-]+)\.([\w-]{43})(?:\.([\w-]+)\.([\w-]{43}))?$/;
+const cookiePattern =
+  /^([\w-]+)\.([0-9a-z]{1,11}(?:-[0-9a-z]{1,11})?)\.([\w-]+)\.([\w-]{43})(?:\.([\w-]+)\.([\w-]{43}))?$/;
 
 export interface SessionCookiePayload {
   readonly name: string;
   readonly issuedAt: number;
+  readonly lifeMs: number;
   /** The place in the ring of the newest key that has signed the cookie, and the tag for that key. */
   readonly keyIndex: number;
   readonly tag: string;
@@ -45,8 +50,8 @@ export interface SessionCookieSigner {
 
 export function createSessionCookieSigner(
   keys: KeyRing,
-  sessionMsOf: (name: string) => number,
-  { endsLogins = false } = {},
+  defaultMs: number,
+  { endsLogins = false, sessionMsOf = (_name: string) => defaultMs } = {},
 ): SessionCookieSigner {
   const parse = (value: string): SessionCookiePayload | undefined => {
     const match = cookiePattern.exec(value);
@@ -55,12 +60,9 @@ export function createSessionCookieSigner(
     for (let keyIndex = keys.length - 1; keyIndex >= 0; keyIndex -= 1) {
       for (const [tag, signature = ''] of [parts.slice(0, 2), parts.slice(2)]) {
         if (tag === undefined || !isSignedWithKey(keys[keyIndex]!, `${name}.${issued}.${tag}`, [signature])) continue;
-        return {
-          name: Buffer.from(name, 'base64url').toString(),
-          issuedAt: Number.parseInt(issued, 36),
-          keyIndex,
-          tag,
-        };
+        const [issuedAt = 0, grantedMs = defaultMs] = issued.split('-').map((part) => Number.parseInt(part, 36));
+        const user = Buffer.from(name, 'base64url').toString();
+        return { name: user, issuedAt, lifeMs: Math.min(grantedMs, sessionMsOf(user)), keyIndex, tag };
       }
     }
     return undefined;
@@ -69,9 +71,10 @@ export function createSessionCookieSigner(
     `Version=1; Expires=${new Date(expires).toUTCString()}; Max-Age=${seconds}; Path=/; HttpOnly; SameSite=Strict`;
   return {
     issue(name, tags, now) {
-      const head = `${Buffer.from(name).toString('base64url')}.${now.toString(36)}`;
-      const value = [head, ...keys.flatMap((key, at) => [tags[at], signWithKey(key, `${head}.${tags[at]}`)])].join('.');
       const sessionMs = sessionMsOf(name);
+      const life = sessionMs > defaultMs ? `-${sessionMs.toString(36)}` : '';
+      const head = `${Buffer.from(name).toString('base64url')}.${now.toString(36)}${life}`;
+      const value = [head, ...keys.flatMap((key, at) => [tags[at], signWithKey(key, `${head}.${tags[at]}`)])].join('.');
       return `${cookieHeaderOf(value)}; ${attributes(now + sessionMs, Math.floor(sessionMs / 1000))}`;
     },
     read(cookieHeader, now) {
@@ -79,13 +82,13 @@ export function createSessionCookieSigner(
       // A cookie of another path or domain can have the same name, and may stand before ours.
       for (const value of cookieValues(cookieHeader)) {
         const session = parse(value);
-        if (session !== undefined && now - session.issuedAt < sessionMsOf(session.name)) return session;
+        if (session !== undefined && now - session.issuedAt < session.lifeMs) return session;
       }
       return undefined;
     },
     expiredCookie: () => `${sessionCookieName}=; ${attributes(0, 0)}`,
-    needsRenewal: ({ issuedAt, keyIndex, name }, now) =>
-      keyIndex < keys.length - 1 ? !endsLogins : now - issuedAt > Math.min(renewalMs, sessionMsOf(name) / 10),
+    needsRenewal: ({ issuedAt, keyIndex, lifeMs }, now) =>
+      keyIndex < keys.length - 1 ? !endsLogins : now - issuedAt > Math.min(renewalMs, lifeMs / 10),
   };
 }
 

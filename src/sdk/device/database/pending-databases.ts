@@ -8,7 +8,7 @@ import {
 import { hasUnsentOrRefusedEdits } from '../core/document-entry.ts';
 import { DeviceReplica } from '../storage/device-replica.ts';
 import { flagDatabasePendingCreation, transactOnSharedDatabaseList } from '../storage/shared-listing.ts';
-import { transferAnonymousEdits } from '../storage/signed-in-user.ts';
+import { transferAnonymousEdits } from '../storage/user-replicas.ts';
 import { replayJournaledDraftSaves } from './draft-save-journal.ts';
 
 /** The name under which the person has a database that was made while nobody was signed in. Other names stay. */

@@ -18,7 +18,7 @@ import { queryText, withAppParameter } from '../../client/requests/url-paths.ts'
 import { onAbort } from '../../client/requests/waiting.ts';
 import { basicAuthorization, isInBrowser, normalizeBaseUrl } from '../../client/requests/wire.ts';
 import type { Addresses, DeviceOptions } from '../ports/device-types.ts';
-import type { LoginTokenStore } from '../storage/login-token.ts';
+import type { StoredLogin } from '../storage/stored-login.ts';
 import { ConcurrencyLimiter } from './concurrency-limiter.ts';
 import { crossTabStreamOf } from './cross-tab-notifications.ts';
 import { DeviceLoginState } from './login-state.ts';
@@ -99,15 +99,15 @@ export class DeviceHttpClient {
   });
   readonly #addresses: Addresses;
   readonly #options: DeviceOptions;
-  readonly #tokens: LoginTokenStore;
+  readonly #stored: StoredLogin;
   readonly #device: string | undefined;
   #urls: string[] = [];
   /** `name=value` by name, because a proxy may set cookies too. Only outside a browser, which keeps cookies to itself. */
   readonly #cookies = new Map<string, string>();
 
   /** @param device its name, if other tabs may have the same device open */
-  constructor(addresses: Addresses, options: DeviceOptions, tokens: LoginTokenStore, device?: string) {
-    this.#tokens = tokens;
+  constructor(addresses: Addresses, options: DeviceOptions, stored: StoredLogin, device?: string) {
+    this.#stored = stored;
     this.#device = device;
     this.#addresses = addresses;
     this.#options = options;
@@ -227,11 +227,11 @@ export class DeviceHttpClient {
     }
     const { user } = this;
     const mayHaveLoginToken = hasSession && user !== undefined && !withoutToken && !headers.has('authorization');
-    const sent = mayHaveLoginToken && (await this.#tokens.tokenOf(user));
+    const sent = mayHaveLoginToken && (await this.#stored.tokenOf(user));
     if (sent) headers.set('authorization', `Session ${sent}`);
     const response = await send(target, { credentials: hasSession ? 'include' : 'omit', ...init, headers });
     const renewed = sent && response.headers.get('tercet-login');
-    if (renewed) this.#tokens.renew(sent, renewed);
+    if (renewed) this.#stored.renew(sent, renewed);
     // Older browsers lack the method.
     for (const cookie of response.headers.getSetCookie?.() ?? [])
       this.#cookies.set(cookie.split('=')[0]!, cookie.split(';')[0]!);

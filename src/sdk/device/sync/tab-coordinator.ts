@@ -18,7 +18,7 @@ import { onAbort } from '../../client/requests/waiting.ts';
 import type { AppVersion } from '../../client/types/client-types.ts';
 import { browserGlobals, onWindowEvents } from '../ports/browser.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
-import type { LoginToken } from '../storage/login-token.ts';
+import type { LoginToken } from '../storage/stored-login.ts';
 import type { DeviceLoginState, LoginStatus } from './login-state.ts';
 import type { SyncLoopStatus } from './sync-loop.ts';
 

@@ -41,10 +41,12 @@ export function corsPreflightHeaders(exchange: HttpExchange): readonly string[] 
   const wanted = exchange.header('access-control-request-method');
   const origin = exchange.header('origin');
   if (cors === undefined || wanted === undefined || origin === undefined) return undefined;
-  if (corsAllowanceOf(cors, origin) === 'none' || !cors.methods.includes(wanted)) return undefined;
+  // No list of methods keeps a person from signing out.
+  const methods = exchange.segments[0] === '_session' ? [...new Set([...cors.methods, 'DELETE'])] : cors.methods;
+  if (corsAllowanceOf(cors, origin) === 'none' || !methods.includes(wanted)) return undefined;
   return [
     'Access-Control-Allow-Methods',
-    cors.methods.join(', '),
+    methods.join(', '),
     'Access-Control-Allow-Headers',
     cors.headers.join(', '),
     'Access-Control-Max-Age',

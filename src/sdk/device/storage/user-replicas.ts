@@ -1,29 +1,11 @@
-/** At a browser device's sign-in and sign-out: stores the user's name, hands over anonymous edits, clears replicas. */
+/** At a browser device's sign-in and sign-out: hands over anonymous edits, and clears replicas. */
 
 import { takeOverBlindCreation } from '../core/blind-creations.ts';
 import { blindCut, hasUnsentOrRefusedEdits } from '../core/document-entry.ts';
 import { mergeDeviceDocumentEntries } from '../core/pulled-documents.ts';
 import { recordReturnedValues } from '../core/returned-values.ts';
-import type { DeviceStorage } from '../ports/storage.ts';
 import { attachmentHashesOf } from './attachment-store.ts';
 import type { DeviceReplica } from './device-replica.ts';
-import { storeSinglePage } from './single-page.ts';
-
-/** One page has the name of the person who is signed in, which is empty for nobody. */
-const signedInUserPage = { space: 'owner', from: 0, limit: 1 };
-
-/** Stores the name durably. A browser may write `localStorage` a minute late, and loses that write when it is killed. */
-export function storeSignedInUser(storage: DeviceStorage, text = ''): Promise<void> {
-  return storeSinglePage(storage, signedInUserPage.space, text);
-}
-
-/** Calls back if a name is stored, before any tab can store another one. */
-export function readSignedInUser(storage: DeviceStorage, onUser: (user: string | undefined) => void): Promise<void> {
-  return storage.pages(
-    { ...signedInUserPage, access: 'read' },
-    ([page]) => void (page && onUser(page.text || undefined)),
-  );
-}
 
 /** Removes all documents and files of which the nodes have a copy. */
 export async function clearDeviceReplica(replica: DeviceReplica, isKept = hasUnsentOrRefusedEdits): Promise<void> {
