@@ -220,7 +220,11 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
 
   async request(path: string, init?: RequestInit): Promise<Response> {
     if (path[0] !== '/') throw new TypeError('A path begins with "/".');
-    return this.#components.nodes.request(path, init);
+    const response = await this.#components.nodes.request(path, init);
+    // The program has replaced or ended the login's cookie by itself, and a token would go before that.
+    if (response.ok && this.#stored.held && /^(post|delete) \/_session\b/i.test(`${init?.method} ${path}`))
+      await this.#stored.store(this.user);
+    return response;
   }
 
   async close(): Promise<void> {

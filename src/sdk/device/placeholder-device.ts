@@ -43,7 +43,7 @@ function createPlaceholderDatabase<Body extends object>(name: string, key: strin
   return {
     ...each(['get', 'put', 'add', 'remove', 'bulk', 'update', 'patch', 'save', 'seed', 'settle', 'transact'], reject),
     ...each(['attach', 'attachment', 'createIndex', 'ready', 'sent', 'synced', 'mayWrite', 'move', 'adopt'], reject),
-    ...each(['unsentEdits', 'discard', 'dismiss', 'retry', 'refusedAttachment', 'forget'], reject),
+    ...each(['unsentEdits', 'discard', 'dismiss', 'retry', 'refusedAttachment', 'forget', 'updateAll'], reject),
     ...each(['setAccess', 'invite', 'withdraw', 'people', 'setRight', 'setTitle', 'leave'], reject),
     ...each(['all', 'find', 'live', 'changes', 'conflicts', 'liveConflicts'], rejectingLoop),
     key,
