@@ -108,6 +108,18 @@ describe.each(engines)('%s', (engine) => {
   // skip: these meet nothing special in the other engines, which repeat them in a long run.
   if (!isLong && engine !== 'chromium') return;
 
+  it('a page gives no early edit to the person whom a worker has signed out', async () => {
+    const { name, syncedTab, tab, worker } = await appWith('Web Worker');
+    await (await syncedTab()).close();
+    await worker.evaluate(`(start(), device.signOut().then(() => device.signIn('ben', '${password}')))`);
+    const page = await tab();
+    await page.evaluate(`localStorage.setItem('${name}/user', 'ann')`);
+    const early = `openDevice('${world.node}', { name: '${name}' }).database('${name}').put({ _id: 'early' })`;
+    expect(await page.evaluate(`${early}.catch(({ status }) => status)`)).toBe(401);
+    await worker.evaluate('device.signOut()');
+    await shown(page, `localStorage.getItem('${name}/user')`).toBe(null);
+  });
+
   it('a sign-out clears a database that only the other side has opened', async () => {
     const { name, remote, tab, worker } = await appWith('Web Worker');
     await remote.put({ _id: 'a', text: 'secret' });

@@ -34,6 +34,8 @@ describe.each(engines)('%s', (engine) => {
     await second.reload();
     expect(await second.evaluate(`device.request('/${name}').then(({ status }) => status)`)).toBe(200);
 
+    const confirmation = { method: 'POST', body: JSON.stringify({ name: 'ann', password }) };
+    await second.evaluate(`device.request('/_session', ${JSON.stringify(confirmation)}).then(({ ok }) => ok)`);
     // A browser that was killed lacks `localStorage`, so its next tab announces the stored user.
     await first.evaluate('localStorage.clear()');
     await shown(await browser.open(onOtherSite(url)), 'device.user').toBe('ann');

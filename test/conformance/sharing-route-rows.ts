@@ -56,6 +56,8 @@ const ofServer: readonly Row[] = [
   ['GET /_utils', 'nothing', 302, { headers: { accept: 'text/html' } }],
   ['POST /_session', 'nothing', 200, body({ name: 'root', password: 'word' })],
   ['DELETE /_session', 'nothing', 200],
+  ['POST /_reset_code', 'server', 404, body({ name: 'nobody' })],
+  ['POST /_reset_password', 'nothing', 400, empty],
   ['POST /_news?timeout=1', 'nothing', 200, body({ databases: ['{db}', '_shared'] })],
   ['GET /_shared', 'login', 200],
   ...reading('server', '/_shared?name={other}', '/metrics', '/_membership', '/_cluster_setup', '/_all_dbs'),

@@ -185,6 +185,22 @@ it('stays signed out when a sign-out overtakes a sign-in', async () => {
   expect([device.user, await storedToken(storage), userCtx]).toMatchObject([undefined, '', { name: null }]);
 });
 
+it('leaves the next person her own login when a slow sign-in was overtaken', async () => {
+  const [{ device, line, name }, next] = [await signedIn(), await signedIn()];
+  let release = () => {};
+  const released = new Promise<void>((resolve) => (release = resolve));
+  line.fetch = (url, init) =>
+    (String(init.body).includes('"first"') && String(init.body).includes(name) ? released : Promise.resolve()).then(
+      () => lone.fetch(url, init),
+    );
+  const slow = device.signIn(name, 'first').catch(({ status }) => status);
+  await device.signOut();
+  const outcomes = Promise.all([slow, device.signIn(next.name, 'first')]);
+  release();
+  expect(await outcomes).toEqual([401, undefined]);
+  expect(await (await device.request('/_session')).json()).toMatchObject({ userCtx: { name: next.name } });
+});
+
 it('sends the edits of a full device, which cannot store its token', async () => {
   const storage = memoryStorage();
   const pages: typeof storage.pages = (range, decide) =>

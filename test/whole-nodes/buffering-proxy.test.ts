@@ -126,6 +126,13 @@ it.each([
     }),
 );
 
+it('leaves a stream whose steady changes keep filling the buffer', () =>
+  expectToHoldOn(one, async (world) => {
+    const { expectAllInASecond, write } = await openScene(world, {}, (send) => bufferingProxy(send, '4 KB'));
+    for (let seconds = 0; seconds < 10; seconds++) await write().then(() => world.time.wait(1_000));
+    for (let seconds = 0; seconds < 5; seconds++) await write().then(expectAllInASecond);
+  }));
+
 it('keeps streams that flow, leaves them on a network with a proxy, and comes back to them on the next one', () =>
   expectToHoldOn(one, async (world) => {
     let network = { hasProxy: false, connections: new AbortController() };

@@ -32,7 +32,7 @@ import { listStoredDatabases } from './storage/stored-databases.ts';
 import { StoredLogin } from './storage/stored-login.ts';
 import { clearDeviceReplica } from './storage/user-replicas.ts';
 import { DeviceHttpClient } from './sync/device-http-client.ts';
-import { signInWithPassword } from './sync/password-sign-in.ts';
+import { fetchCookieUser, signInWithPassword } from './sync/password-sign-in.ts';
 import { BrowserTabCoordinator } from './sync/tab-coordinator.ts';
 
 const userKey = 'user';
@@ -49,6 +49,7 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
   #signingOut: Promise<void>;
   /** Of this tab and of the others. */
   #signOutCount = 0;
+  #signingIn: Promise<unknown> = Promise.resolve();
   #storingSignIn: Promise<void> | undefined;
   #sharing: DeviceSharingManager | undefined;
 
@@ -79,20 +80,24 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
     };
     this.#gate = storage.notes.load && new StartupGate(read);
     this.#gate?.guardDevice(this);
-    const untilUserIsRead = this.#gate?.opened;
+    // A worker may have signed another person in since the last page, and an early edit must not go to the former one.
+    const untilUserIsRead = this.#gate?.opened ?? (amongTabs === undefined ? undefined : () => reading);
     this.#components = { ...options, ...ofTab, untilUserIsRead, storage, nodes, tabs, onFault, onWritten, sharing };
     nodes.login.begin(user ?? storage.notes.get(userKey));
     tabs.subscribe((message) => {
       if (message.kind === 'session') {
         if (message.user === undefined) this.#signOutCount += 1;
         this.#stored.hear(message.token);
+        // A worker cannot write the notes of pages.
+        if (!this.#gate) this.#noteUser(message.user);
         void this.#switchUser(user ?? message.user);
       } else if (message.kind === 'standing' && message.login) nodes.login.note(message.login);
     });
     // Pages and workers have separate notes, so a sign-in in one leaves the unfinished sign-out of the other.
     const finishSignOut = () => this.#endSession(() => !user && Boolean(this.user ?? storage.notes.get(userKey)));
     onWindowEvents(['online'], this.#open.signal, finishSignOut);
-    this.#signingOut = (untilUserIsRead ?? read)().catch(onFault);
+    const reading = (this.#gate?.opened ?? read)().catch(onFault);
+    this.#signingOut = reading;
     finishSignOut();
   }
 
@@ -146,29 +151,13 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
     await this.#components.sharing().deleteDatabase(databaseNameAfterSignIn(this.user, name), call);
   }
 
-  async signIn(given?: string, password?: string): Promise<void> {
-    const { nodes, storage } = this.#components;
+  async signIn(name?: string, password?: string): Promise<void> {
+    this.#checkSignInArguments(name);
     const signOutCount = this.#signOutCount;
-    let name = given;
-    let token: string | undefined;
-    this.#checkSignInArguments(given);
-    if (name === undefined) name = (await nodes.json<{ userCtx: { name: string } }>('/_session', {})).userCtx.name;
-    else {
-      await this.#signingOut;
-      token = await signInWithPassword(nodes, { name, password }, () =>
-        storage.notes.set(pendingSignOutKey, undefined),
-      );
-    }
-    if (!name) throw signedOutError('did_not_happen');
-    if (signOutCount !== this.#signOutCount) {
-      // The sign-out may have reached the nodes before they set the cookie.
-      if (this.user === undefined) await this.signOut();
-      throw signedOutError('did_not_happen');
-    }
-    this.#storingSignIn = this.#stored.store(name, token).then(() => this.#announce(name));
-    await this.#storingSignIn.finally(() => {
-      this.#storingSignIn = undefined;
-    });
+    // The cookie of an earlier sign-in must not arrive after this one.
+    const signingIn = this.#signingIn.then(() => this.#signIn(name, password, signOutCount));
+    this.#signingIn = Promise.allSettled([signingIn]);
+    return signingIn;
   }
 
   async signOut(): Promise<void> {
@@ -220,10 +209,13 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
 
   async request(path: string, init?: RequestInit): Promise<Response> {
     if (path[0] !== '/') throw new TypeError('A path begins with "/".');
-    const response = await this.#components.nodes.request(path, init);
-    // The program has replaced or ended the login's cookie by itself, and a token would go before that.
-    if (response.ok && this.#stored.held && /^(post|delete) \/_session\b/i.test(`${init?.method} ${path}`))
-      await this.#stored.store(this.user);
+    const { nodes, onFault } = this.#components;
+    const response = await nodes.request(path, init);
+    const sent = this.#stored.held?.token;
+    // The program has ended or replaced the login's cookie by itself, and a token would go before that.
+    const [, method] = /^(DELETE|POST) \/_session\b/.exec(`${init?.method?.toUpperCase()} ${path}`) ?? [];
+    if (response.ok && sent && method && (method === 'DELETE' || (await fetchCookieUser(nodes).catch(onFault))))
+      this.#stored.replace(sent, '');
     return response;
   }
 
@@ -263,12 +255,48 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
       throw invalidCallError('This call takes a name and password, unless the device has the option `token`.');
   }
 
+  /** @param signOutCount as it was at the program's call */
+  async #signIn(given: string | undefined, password: string | undefined, signOutCount: number): Promise<void> {
+    const { nodes, storage } = this.#components;
+    let name = given;
+    let token: string | undefined;
+    if (name === undefined) name = (await nodes.json<{ userCtx: { name: string } }>('/_session', {})).userCtx.name;
+    else {
+      await this.#signingOut;
+      const onAccepted = () => storage.notes.set(pendingSignOutKey, undefined);
+      token = await signInWithPassword(nodes, { name, password }, onAccepted);
+    }
+    if (signOutCount !== this.#signOutCount) {
+      // The sign-out may have reached the nodes before they set the cookie.
+      if (!nodes.hasToken) storage.notes.set(pendingSignOutKey, 'yes');
+      this.#endSession();
+      await this.#signingOut;
+      throw signedOutError('did_not_happen');
+    }
+    if (!name) throw signedOutError('did_not_happen');
+    this.#storingSignIn = this.#stored.store(name, token).then(() => this.#announce(name));
+    await this.#storingSignIn.finally(() => {
+      this.#storingSignIn = undefined;
+    });
+  }
+
   /** Repeats a sign-in or sign-out that the browser has lost from `localStorage`, or that a worker has made. */
   #recover(owner: string | undefined): void {
     if (owner === this.user) return;
-    // A worker has no news for the pages, and its writes still wait at the gate.
-    if (this.#gate) this.#startAs(owner);
-    else this.#announce(owner).catch(this.#components.onFault);
+    this.#startAs(owner);
+    // A worker has no news for the pages.
+    if (this.#gate) return;
+    this.#components.tabs.post({ kind: 'session', user: owner, token: this.#stored.held });
+    this.#noteUser(owner);
+  }
+
+  /** The stored login has the name too, so a failure here only makes the next start slower. */
+  #noteUser(user: string | undefined): void {
+    try {
+      this.#components.storage.notes.set(userKey, user);
+    } catch (error) {
+      this.#components.onFault(error);
+    }
   }
 
   async #announce(user: string | undefined): Promise<void> {

@@ -4,7 +4,7 @@
  *
  *   AuthSession=<name in base64url>.<issued, ms in base 36>.<tag>.<signature>
  *
- * A login that is longer than the node's option allows has `-<its length, ms in base 36>` behind `issued`. So a longer setting brings
+ * A login whose length differs from the node's option has `-<its length, ms in base 36>` behind `issued`. So a longer setting brings
  * no ended login back.
  *
  * While the secret is rotated, a second `.<tag>.<signature>` follows, for the new key (key-ring.ts).
@@ -72,7 +72,7 @@ export function createSessionCookieSigner(
   return {
     issue(name, tags, now) {
       const sessionMs = sessionMsOf(name);
-      const life = sessionMs > defaultMs ? `-${sessionMs.toString(36)}` : '';
+      const life = sessionMs === defaultMs ? '' : `-${sessionMs.toString(36)}`;
       const head = `${Buffer.from(name).toString('base64url')}.${now.toString(36)}${life}`;
       const value = [head, ...keys.flatMap((key, at) => [tags[at], signWithKey(key, `${head}.${tags[at]}`)])].join('.');
       return `${cookieHeaderOf(value)}; ${attributes(now + sessionMs, Math.floor(sessionMs / 1000))}`;

@@ -3,7 +3,8 @@
  * A proxy or a virus scanner may hold an answer back, with or without its headers, until it is complete or fills a buffer.
  *
  * Each request asks for a probe: a heartbeat as soon as the answer is quiet. A buffer lets no heartbeat through by itself, so a
- * heartbeat with a pause behind it proves that answers flow. A stream that falls silent without this proof gives way to polls.
+ * heartbeat with a pause behind it proves that answers flow. A stream that has been silent for too long without this proof
+ * gives way to polls. Its pauses add up, because a busy stream fills the buffer again and again.
  * Polls carry the probe too. So streams come back by themselves after a slow moment, and on another network.
  *
  * Nodes up to 0.5.0 know neither parameter, and answer a poll with a stream.
@@ -17,6 +18,8 @@ import { onAbort } from '../requests/waiting.ts';
 const probeMsMax = 5_000;
 /** The pieces of an answer that a proxy has held back follow each other faster. */
 const pauseMs = 250;
+/** Until the probe, a stream that flows has no longer pause. */
+const flowingPauseMsMax = 1_000;
 const lineFeed = 10;
 
 export interface WaitTiming {
@@ -72,6 +75,7 @@ export class LongPollFallback {
     // The first poll does not wait, so that a node which is silent itself is given up in time.
     const longpoll = Object.keys(continuations).length > 0 ? pollMs : 0;
     let silenceMsMax = Math.min(probeMsMax, 2 * heartbeatMs);
+    let isProven = false;
     let timer: ReturnType<typeof setTimeout> | undefined;
     const after = (ms: number, step: () => void) => {
       clearTimeout(timer);
@@ -86,16 +90,21 @@ export class LongPollFallback {
     };
     const onFlowing = () => {
       this.#isBuffered = false;
+      isProven = true;
       // The client replaces a broken connection within one request, and the new one may go through another network.
       silenceMsMax = 3 * heartbeatMs;
       watchSilence();
     };
     async function* watched(chunks: AsyncIterable<Uint8Array>) {
+      let pausedAtMs = performance.now();
       for await (const chunk of chunks) {
+        const silentMs = performance.now() - pausedAtMs;
+        if (!isProven && silentMs > flowingPauseMsMax) silenceMsMax -= silentMs;
         const endsInHeartbeat = chunk.at(-1) === lineFeed && (chunk.at(-2) ?? lineFeed) === lineFeed;
         if (endsInHeartbeat) after(Math.min(pauseMs, heartbeatMs / 2), onFlowing);
         else watchSilence();
         yield chunk;
+        pausedAtMs = performance.now();
       }
     }
     async function* read(chunks: AsyncIterable<Uint8Array>) {

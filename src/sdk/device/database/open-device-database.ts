@@ -49,7 +49,7 @@ export interface DeviceComponents
   readonly newNames: Set<string>;
   /** Sharing asks the nodes for the person's list of databases, so it starts with its first use. */
   readonly sharing: () => DeviceSharingManager;
-  /** Only in a worker; see startup-gate.ts. */
+  /** Only with IndexedDB, where a worker may have signed in last. */
   readonly untilUserIsRead: (() => Promise<void>) | undefined;
 }
 

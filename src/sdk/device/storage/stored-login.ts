@@ -78,11 +78,11 @@ export class StoredLogin {
     this.#held = token ? { user, token } : undefined;
   }
 
-  /** An answer may arrive after a sign-out or another sign-in, also of another tab, and must not undo that. */
-  renew(sent: string, token: string): void {
+  /** An empty token removes it. An answer may arrive after a sign-out or another sign-in, also of another tab, and must not undo that. */
+  replace(sent: string, token: string): void {
     if (this.#held?.token !== sent) return;
     const { user } = this.#held;
-    this.#held = { user, token };
+    this.#held = token ? { user, token } : undefined;
     this.#storage
       .pages({ ...loginPage, access: 'relaxed' }, ([page]) =>
         page?.epoch === sent ? singlePageWrite(user, token) : undefined,

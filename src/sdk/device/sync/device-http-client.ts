@@ -181,8 +181,8 @@ export class DeviceHttpClient {
     const { app, fetch, headers } = this.#options;
     const { url, user } = this;
     if (this.#device !== undefined) return JSON.stringify(['changes', this.#device, user, url]) + (app?.version ?? '');
-    // An app's `fetch` may add any login, and a node checks that only against a known user.
-    if (!isInBrowser || !globalThis.BroadcastChannel || (fetch && user === undefined)) return undefined;
+    // An app's `fetch` may add any login, and take one address to any node.
+    if (!isInBrowser || !globalThis.BroadcastChannel || fetch) return undefined;
     return JSON.stringify(['changes of own storages', user, url, app?.name, app?.version, [...new Headers(headers)]]);
   }
 
@@ -231,7 +231,7 @@ export class DeviceHttpClient {
     if (sent) headers.set('authorization', `Session ${sent}`);
     const response = await send(target, { credentials: hasSession ? 'include' : 'omit', ...init, headers });
     const renewed = sent && response.headers.get('tercet-login');
-    if (renewed) this.#stored.renew(sent, renewed);
+    if (renewed) this.#stored.replace(sent, renewed);
     // Older browsers lack the method.
     for (const cookie of response.headers.getSetCookie?.() ?? [])
       this.#cookies.set(cookie.split('=')[0]!, cookie.split(';')[0]!);

@@ -25,12 +25,16 @@ export async function signInWithPassword(
   // The app's own requests may need the cookies, and nodes before 0.6.0 know no token.
   await nodes.requestSessionAt(others, { body });
   if (!isInBrowser || (token && others.length > 0)) return token;
-  const { userCtx } = await nodes.json<{ userCtx: { name: string | null } }>('/_session', { withoutToken: true });
-  if (userCtx.name === name) return undefined;
+  if ((await fetchCookieUser(nodes)) === name) return undefined;
   if (token) return token;
   const remedy = body.token ? 'upgrade the nodes to 0.6.0' : 'take `authorization` out of the option `headers`';
   const reason = `The password is right, but the browser keeps no cookie for ${url}. Serve the page from that site, or ${remedy}.`;
   throw new RequestError(401, 'no_cookie', reason, 'did_not_happen');
+}
+
+/** The user whom a node sees in a request without the token. */
+export async function fetchCookieUser(nodes: DeviceHttpClient): Promise<string | null> {
+  return (await nodes.json<{ userCtx: { name: string | null } }>('/_session', { withoutToken: true })).userCtx.name;
 }
 
 /** A browser keeps a cookie for each host name, and for each path of a proxy. */
