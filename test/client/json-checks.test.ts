@@ -222,6 +222,23 @@ describe.each(['the client', 'a device'])('%s', (kind) => {
     if (kind === 'the client') await expect(cards.find({ limit: Number.NaN }).page()).rejects.toThrow('limit: JSON');
   });
 
+  it('finds nothing by an empty `$or`, and `strictJson` refuses each query that would not mean what it says', async () => {
+    catchWarnings();
+    const cards = open();
+    await cards.add({ title: 'tea' });
+    expect(await collect(cards.find({ selector: { $or: [] } }))).toEqual([]);
+    const strict = open(strictJson);
+    await expect(collect(strict.find({ selector: { title: 'tea', $or: [] } }))).rejects.toThrow(
+      'selector.$or: An empty',
+    );
+    for (const query of [{ title: 'tea' }, { limit: -1 }])
+      await expect(strict.find(query as never).page()).rejects.toMatchObject({ status: 400 });
+    if (kind === 'the client') return;
+    await expect(collect(strict.all({ keys: ['a'] } as never))).rejects.toThrow('keys: This call ignores');
+    const withOwnField = { selector: { title: 'tea' }, heading: 'Drinks' };
+    await strict.find(withOwnField).page();
+  });
+
   it('stores a Blob in `_attachments`, or refuses it', async () => {
     const cards = open();
     const writing = cards.put({ _id: 'photo', title: 'tea', _attachments: { a: { data: new Blob(['red']) } } });

@@ -86,6 +86,7 @@ export function httpChecks({ newDatabase, url }: Context): Record<string, () => 
     'node-names': async () => {
       expect((await ok(url(), 'GET', '/_membership')).all_nodes).toEqual(['n1']);
       expect((await call(url(), 'GET', '/_node/node1@127.0.0.1/_config')).status).toBe(404);
+      expect((await call(url(), 'GET', '/_node/nonode@nohost/_config')).status).toBe(200);
     },
   };
 }

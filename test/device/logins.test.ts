@@ -127,6 +127,19 @@ it('tells that a reset has ended the login, and sends the waiting edits after th
   ]);
 });
 
+it('tells of no ended login while it changes the password itself', async () => {
+  const { device, line, name, notes } = await signedIn();
+  const onLogin = vi.fn();
+  device.login.subscribe(onLogin);
+  line.fetch = async (url, init) => {
+    if (url.endsWith('/_session')) await expect.poll(() => notes.sync.state).toBe('signed-out');
+    return lone.fetch(url, init);
+  };
+  await device.changePassword(name, 'first', 'second');
+  await notes.synced();
+  expect(onLogin).not.toHaveBeenCalled();
+});
+
 it('takes neither a missing right nor a missing user for an ended login', async () => {
   const { device, name, notes, remote } = await signedIn();
   await remote.setAccess({ members: { names: ['other'] } });

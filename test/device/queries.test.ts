@@ -46,7 +46,8 @@ function scan(all: readonly Row[], { after, limit, selector, sort = [] }: Query<
       const ascending = name === '_id' ? compareCodeUnits(String(a[at]), String(b[at])) : compareCollated(a[at], b[at]);
       return found || (direction === 'desc' ? -ascending : ascending);
     }, 0);
-  const documents = all
+  const hasNoAlternative = JSON.stringify(selector) === '{"$or":[]}';
+  const documents = (hasNoAlternative ? [] : all)
     .filter(matcherOf(selector))
     .map((row) => [keyOf(row), row] as const)
     .filter(([key]) => !key.includes(undefined) && !(after && compare(key, JSON.parse(after)) <= 0))

@@ -190,13 +190,17 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
   }
 
   async changePassword(name: string, password: string, newPassword: string): Promise<void> {
-    await changePassword(this.#accountTransport(), name, { password, newPassword });
-    if (name === this.user) await this.signIn(name, newPassword);
+    await this.#components.nodes.login.renew(async () => {
+      await changePassword(this.#accountTransport(), name, { password, newPassword });
+      if (name === this.user) await this.signIn(name, newPassword);
+    });
   }
 
   async resetPassword(code: string, newPassword: string): Promise<void> {
     this.#checkSignInArguments(code);
-    await this.signIn(await resetPassword(this.#accountTransport(), code, newPassword), newPassword);
+    await this.#components.nodes.login.renew(async () =>
+      this.signIn(await resetPassword(this.#accountTransport(), code, newPassword), newPassword),
+    );
   }
 
   async deleteAccount(name?: string, password?: string): Promise<void> {

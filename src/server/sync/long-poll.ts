@@ -12,6 +12,11 @@ export function startStreamOrLongPoll(exchange: HttpExchange): ChangesFeedRespon
   const query = new Map([...exchange.query, ['feed', 'continuous']]);
   const waitMs = integerQueryParameter(query, 'longpoll');
   if (waitMs !== undefined) query.set('timeout', String(waitMs));
+  // A quiet client makes no other request, so its next connection has to renew a short login in time.
+  const { principal, services } = exchange;
+  const loginMs = principal.by === 'cookie' ? services.access.sessionMsOf?.(principal.name!) : undefined;
+  if (loginMs !== undefined && (integerQueryParameter(query, 'timeout') ?? 0) > loginMs / 2)
+    query.set('timeout', String(Math.ceil(loginMs / 2)));
   return startFeedResponse(exchange, query);
 }
 

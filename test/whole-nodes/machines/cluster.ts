@@ -20,7 +20,7 @@ export class Cluster {
   secrets: { readonly secret: string } & Pick<NodeOptions, 'endLogins' | 'oldSecret'> = {
     secret: 'the secret of all nodes',
   };
-  options: Pick<NodeOptions, 'attachments' | 'oldRevisionsBytesMax' | 'signUp' | 'topology'> = {};
+  options: Pick<NodeOptions, 'attachments' | 'oldRevisionsBytesMax' | 'sessionMinutes' | 'signUp' | 'topology'> = {};
 
   /** @param prefix begins the names of the machines, and differs between the clusters of one network */
   constructor(regions: readonly (string | undefined)[], surroundings: Surroundings, prefix = 'n') {

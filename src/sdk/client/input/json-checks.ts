@@ -45,6 +45,20 @@ export function checkArgumentsAreJson(byName: object, strictness: JsonStrictness
   );
 }
 
+/**
+ * For a device, which takes a query that a node would refuse. Programs hand on objects with fields of their own, so another field
+ * counts only where it may stand for the missing selector.
+ * @param known the names that the call reads, separated by spaces @throws RequestError 400
+ */
+export function checkQueryHasNoIgnoredParts(query: object, known: string, strictness: JsonStrictness): void {
+  const { limit, selector } = query as { limit?: number; selector?: object };
+  const ignored = Object.entries(selector ? {} : query)
+    .filter(([name, value]) => value !== undefined && !known.split(' ').includes(name))
+    .map(([name]) => ({ path: [name], message: `This call ignores that field. It takes: ${known}.` }));
+  const odd = (limit ?? 0) >= 0 ? [] : [{ path: ['limit'], message: 'A limit is a number from 0.' }];
+  checkQuery([...ignored, ...odd], strictness);
+}
+
 function checkWrite(losses: readonly JsonLoss[], strictness: JsonStrictness): void {
   const error = refuseOrWarn(losses, strictness, warned.writes);
   if (error) throw error;

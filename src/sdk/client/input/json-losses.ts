@@ -51,6 +51,8 @@ export function jsonLossesOf(root: unknown, role: JsonRole): JsonLoss[] {
     const fields = Object.keys(value as object);
     const message = isArray ? lossOfArray(value as unknown[], fields) : lossOfInstance(value as object, fields);
     if (message) report(name, message);
+    else if (role === 'selector' && isArray && fields.length === 0 && /^\$(and|or|nor)$/.test(name))
+      report(name, 'An empty list of conditions matches all documents or none, depending on its place. Leave it out.');
     holders.push(given);
     names.push(name);
     for (const field of fields) visit((value as Record<string, unknown>)[field], field, isArray);

@@ -49,7 +49,8 @@ export function compileDeviceSelector(selector: object = {}): DocumentMatcher {
 
 export function compileDeviceQuery<Body>({ after, selector, sort }: Query<Body>, ofView?: object): CompiledDeviceQuery {
   const isInView = compileDeviceSelector(ofView);
-  const isSelected = compileDeviceSelector(selector);
+  // As at a node, a query for one of no alternatives finds nothing.
+  const isSelected = JSON.stringify(selector) === '{"$or":[]}' ? () => false : compileDeviceSelector(selector);
   const order = rethrowAsRequestError(() => deviceSortFieldsOf(sort ?? []));
   const bookmark: readonly unknown[] | undefined = after ? JSON.parse(after) : undefined;
   const upToId = order.slice(0, deviceIndexFieldsOf(order).length);

@@ -4,6 +4,7 @@
  */
 
 import { compareCodeUnits } from '../../../core/query/code-units.ts';
+import { checkQueryHasNoIgnoredParts } from '../../client/input/json-checks.ts';
 import { checkCallOptions, listCallOptionNames, refuseMisplacedOptions } from '../../client/input/options.ts';
 import type { Call, Doc, Found, ListOptions, LiveOptions, LiveResult, Query } from '../../client/types/client-types.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
@@ -15,6 +16,7 @@ import type { DeviceQueryRow } from './query-table.ts';
 import { conflictingRevisionsOf, readDeviceDocument } from './read-document.ts';
 
 const pageSize = 200;
+const queryFieldNames = 'selector sort limit after conflicts';
 
 export async function* listDeviceDocuments<Body>(
   database: OpenedDeviceDatabase<Body>,
@@ -22,6 +24,7 @@ export async function* listDeviceDocuments<Body>(
   ofView: object | undefined,
 ): AsyncIterable<Doc<Body>> {
   checkCallOptions(options, listCallOptionNames);
+  checkQueryHasNoIgnoredParts(options, `${listCallOptionNames} signal deadlineMs`, database.strictness);
   const { descending, endKey, inclusiveEnd = true, limit, skip, startKey } = options;
   const compare = (a: string, b: string) => (descending ? -1 : 1) * compareCodeUnits(a, b);
   const { pages } = await database.loaded();
@@ -116,7 +119,8 @@ async function* matchingRows<Body>(
   ofView: object | undefined,
   isLoadingNow?: () => boolean,
 ): AsyncIterable<readonly [readonly DeviceQueryRow[], DeviceQuerySearch<Body>, isLoading: boolean]> {
-  refuseMisplacedOptions(query, 'selector sort limit after conflicts');
+  refuseMisplacedOptions(query, queryFieldNames);
+  checkQueryHasNoIgnoredParts(query, queryFieldNames, database.strictness);
   let search: DeviceQuerySearch<Body> | undefined;
   for await (const [pages, ids, isLoading] of watchChangedDocumentIds(database, call, isLoadingNow)) {
     search ??= new DeviceQuerySearch(database, { ...query, limit: limit! }, ofView);

@@ -13,6 +13,7 @@ export interface LoginStatus {
 export class DeviceLoginState extends SimpleEventEmitter {
   #status: LoginStatus = { user: undefined, hasEnded: false };
   #signIns = 0;
+  #renewals = 0;
 
   get status(): LoginStatus {
     return this.#status;
@@ -33,8 +34,19 @@ export class DeviceLoginState extends SimpleEventEmitter {
   /** Takes the finding of this tab or of another one. */
   note({ hasEnded, user }: LoginStatus): void {
     if (user === undefined || user !== this.#status.user || hasEnded === this.hasEnded) return;
+    if (hasEnded && this.#renewals > 0) return;
     this.#status = { user, hasEnded };
     this.notify();
+  }
+
+  /** For a call that ends the login and signs in again. The refusals in between are no news for the person. */
+  async renew(call: () => Promise<void>): Promise<void> {
+    this.#renewals += 1;
+    try {
+      await call();
+    } finally {
+      this.#renewals -= 1;
+    }
   }
 
   /** Learns from requests that name the user. An answer that comes after the next sign-in says nothing. */

@@ -6,10 +6,13 @@ import type { HttpExchange } from '../exchange/exchange.ts';
 import { sendBytesResponse, sendJsonResponse } from '../exchange/respond.ts';
 import { buildCouchConfigSections, handleWriteConfigKey, selectConfigSubtree } from './configuration.ts';
 
+/** The second name is that of CouchDB's single node in Docker, which set-up scripts for it use. */
+const localNames = ['_local', 'nonode@nohost'];
+
 export function handleGetNodeInfo(exchange: HttpExchange): void {
-  const [, name, section, ...path] = exchange.segments;
+  const [, name = '', section, ...path] = exchange.segments;
   const own = exchange.services.node.name;
-  if (name !== '_local' && name !== own) throw noSuchNode(name);
+  if (!localNames.includes(name) && name !== own) throw noSuchNode(name);
   if (section === undefined) sendJsonResponse(exchange, 200, { name: own });
   else if (section === '_stats') sendJsonResponse(exchange, 200, selectConfigSubtree(statistics(exchange), path));
   else if (section === '_system') sendJsonResponse(exchange, 200, systemState(exchange));
@@ -24,14 +27,14 @@ export function handleGetNodeInfo(exchange: HttpExchange): void {
 export async function handleChangeNodeConfig(exchange: HttpExchange): Promise<void> {
   const [, name = '', section, ...path] = exchange.segments;
   const { node } = exchange.services;
-  const known = ['_local', node.name, ...node.peers.map((peer) => peer.name)];
+  const known = [...localNames, node.name, ...node.peers.map((peer) => peer.name)];
   if (!known.includes(name)) throw noSuchNode(name);
   if (section !== '_config') throw failure('method_not_allowed', 'Only GET,HEAD allowed');
   await handleWriteConfigKey(exchange, path);
 }
 
-function noSuchNode(name: string | undefined): TercetError {
-  return failure('not_found', `no such node: ${name ?? ''}`);
+function noSuchNode(name: string): TercetError {
+  return failure('not_found', `no such node: ${name}`);
 }
 
 function statistics(exchange: HttpExchange): object {
