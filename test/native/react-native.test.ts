@@ -70,7 +70,7 @@ test("expo builds the manual's device for the web without SQLite", { timeout: bu
   await mkdir(dirname(forPages), { recursive: true });
   await writeFile(forPages, 'export const openDevice = (...given) => console.log(JSON.stringify(given));');
   await node(inNativeFolder('bundle.cjs'), JSON.stringify({ framework: 'expo', platform: 'web', entry, out }));
-  expect((await node(out)).stdout).toBe('["https://db.example"]\n');
+  expect((await node(out)).stdout).toBe('["https://db.example",{"strictJson":true}]\n');
 });
 
 const runs = casesOfRun<Omit<Build, 'platform'> & { readonly engine: PhoneEngine }>(

@@ -39,11 +39,9 @@ const jobs: Record<string, (...values: string[]) => Promise<void>> = {
     }
   },
 
-  async send(url, password) {
+  async send(url) {
     const { device, notes } = open(url, true);
-    await new Promise((resolve) => notes.subscribe(() => notes.sync.state === 'signed-out' && resolve(undefined)));
     say({ user: device.user, ...database.prepare('PRAGMA integrity_check').get() });
-    await device.signIn(device.user!, password);
     await notes.sent();
     const draft = notes.draft('draft');
     await draft.ready;

@@ -58,7 +58,7 @@ for (const [driver, runtime, usual, other] of [
 
     test('keeps the laws of all storages', () => run('laws', 'laws'));
 
-    test('keeps each acknowledged write whole through kill -9, and the person through restarts', async () => {
+    test('keeps each acknowledged write whole through kill -9, and the login through restarts', async () => {
       const node = await openNode({ memory: true, listen: '127.0.0.1:0', logLevel: 'error', admins });
       onTestFinished(() => node.close());
       const url = node.url!;
@@ -70,7 +70,7 @@ for (const [driver, runtime, usual, other] of [
         const writers = ['a', 'b'].map((name, at) => writeUntilKilled(url, name + round, 3 + at));
         acknowledged.push(...(await Promise.all(writers)).flat());
       }
-      expect(JSON.parse(await run('app', 'send', url, admin.password))).toEqual({
+      expect(JSON.parse(await run('app', 'send', url))).toEqual({
         user: 'ann',
         integrity_check: 'ok',
       });
