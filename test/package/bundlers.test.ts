@@ -54,7 +54,8 @@ const files = {
     import webpack from 'webpack';
     const node = { target: 'node', externals: { tercet: 'commonjs tercet' } };
     const builds = [{ entry: './page.js' }, { entry: './start.js', output: { filename: 'start.cjs' }, ...node }];
-    webpack(builds.map((each) => ({ mode: 'production', ...each })), (error, stats) => {
+    // test/device/size.test.ts guards the size.
+    webpack(builds.map((each) => ({ mode: 'production', performance: false, ...each })), (error, stats) => {
       if (error || stats.hasErrors() || stats.hasWarnings()) throw error ?? new Error(stats.toString());
     });`,
   'site/server.js': server.replace(

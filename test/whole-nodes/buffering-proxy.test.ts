@@ -70,7 +70,8 @@ async function openScene(world: World, replication: object, line: (send: typeof 
   async function expectAllInASecond(): Promise<void> {
     await world.time.wait(1_000);
     const counts = [(await collect(replica.all())).length, changes.length, results.at(-1)?.length];
-    expect([...counts, worker.done.length]).toEqual([written, written, written, written]);
+    // A worker may get a change again from another replica.
+    expect([...counts, new Set(worker.done).size]).toEqual([written, written, written, written]);
     expect([replica.sync.state, faults]).toEqual(['synced', []]);
   }
 
