@@ -110,6 +110,11 @@ test('nodes with data become one region, one after the other, and one leaves it:
   });
   await untilEqual();
   const before = Object.keys(await contentOf(`${n1.url}/notes`));
+  // Over HTTP, a node would pass a local document on to the others that it reaches.
+  for (const [at, { node }] of members.entries())
+    await node.databases
+      .get('notes')
+      .writeLocal(`_local/of n${at + 1}`, undefined, Buffer.from(JSON.stringify({ at })));
   const writers = members.map((member, at) => writeAt(member, `by-n${at + 1}`));
   for (const [at, member] of members.entries()) {
     await member.restart('seoul');
@@ -125,6 +130,7 @@ test('nodes with data become one region, one after the other, and one leaves it:
   await mustHave([...before, ...written]);
   const infos = await Promise.all(members.map(({ url }) => ok(url, 'GET', '/notes')));
   expect(new Set(infos.map(({ update_seq }) => update_seq)).size).toBe(1);
+  for (const at of [0, 1, 2]) expect(await ok(n1.url, 'GET', `/notes/_local/of%20n${at + 1}`)).toMatchObject({ at });
   expect(await ok(n3.url, 'GET', '/notes/_security')).toMatchObject({ admins: { names: ['anna'] } });
 
   await n3.restart('oregon');

@@ -15,6 +15,7 @@ import type { RemoteDatabaseAddress } from './http-client.ts';
 import { HttpReplicationEndpoint } from './http-endpoint.ts';
 import { LocalReplicationEndpoint } from './local-endpoint.ts';
 import { requireCompatibleMergeSettings } from './merge-settings.ts';
+import { moveLocalDocuments } from './move-local-documents.ts';
 import { movePurges } from './move-purges.ts';
 import type { ReplicationCheckpointStore, ReplicationEndpoint } from './replication-endpoint.ts';
 import {
@@ -100,7 +101,11 @@ async function admit(request: ReplicationRequest, context: ReplicationEndpointsC
     if (target.kind !== 'local') return;
     const [replica, address] = [databases.get(target.name), ledAddressOf(target.name, true, context)];
     const options = { replica, address, connectionsMax, idleMs, tlsOptions, retrier: briefRetrier(context) };
-    return movePurges(databases.get(source.name), options, signal);
+    await movePurges(databases.get(source.name), options, signal);
+    // After a switch, the base of the new database has decided which local documents exist.
+    if (!('movesAfter' in databases.replication(source.name)))
+      await moveLocalDocuments(databases.get(source.name), options, signal);
+    return;
   }
   if (source.kind === 'local') await readiness?.admit(source.name, 'read');
   if (target.kind === 'local') await readiness?.admit(target.name, 'write');

@@ -7,7 +7,7 @@ import type { Database } from '../../storage/database/database.ts';
 import type { ReplicatedPurge } from '../../storage/database/model.ts';
 import { type RemoteDatabaseAddress, ReplicatorHttpClient, type ReplicatorHttpClientOptions } from './http-client.ts';
 
-interface MoveTarget extends ReplicatorHttpClientOptions {
+export interface MoveTarget extends ReplicatorHttpClientOptions {
   readonly replica: Database;
   /** Present when another node may have to take the writes. */
   readonly address: RemoteDatabaseAddress | undefined;
