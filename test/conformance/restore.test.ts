@@ -13,6 +13,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { replicationStrategyNames } from '../../src/core/config/strategies.ts';
 import type { RevisionId } from '../../src/core/document/graph/revision.ts';
 import type { TercetNode } from '../../src/node.ts';
+import { PeerLivenessMonitor } from '../../src/replication/leaderless/owners/liveness-monitor.ts';
 import type { Database } from '../../src/storage/database/database.ts';
 import { runBackupCommand } from '../../src/tools/cli/backup.ts';
 import { runRestoreCommand } from '../../src/tools/cli/restore.ts';
@@ -295,6 +296,50 @@ test('large attachments and long local documents pass a proxy, or are named with
     code: 1,
     text: expect.stringMatching(/one: .* A proxy answered 413 .* limit on request bodies/),
   });
+}, 60_000);
+
+/** Backs up a leaderless database that has one long document. */
+async function backUpLongDocument(db: string, n: number): Promise<void> {
+  await source.must('root', `PUT /${db}?strategy=leaderless&n=${n}`);
+  await source.caughtUp();
+  await source.must('root', `PUT /${db}/long?w=${n}`, { text: 'x'.repeat(60_000) });
+  await backUp();
+  await source.must('root', `DELETE /${db}`);
+}
+
+async function expectRestoredInPieces(db: string, node: TercetNode): Promise<void> {
+  const proxy = await proxyTo(node, { bytesMax: 8_000, refusal: 'json' });
+  expect(await run(runRestoreCommand, proxy, '--database', db)).toEqual(succeeded);
+  expect((await target.must('root', `GET /${db}/long`)).text).toHaveLength(60_000);
+  await target.must('root', `DELETE /${db}`);
+}
+
+test('the pieces of a document reach one owner, while the fastest owner changes', async () => {
+  await backUpLongDocument('ranked', 2);
+  await target.must('root', 'PUT /ranked?strategy=leaderless&n=2');
+  await target.caughtUp();
+  const { owners } = await target.must('root', 'GET /ranked/_replication');
+  let turn = 0;
+  const ranking = vi
+    .spyOn(PeerLivenessMonitor.prototype, 'sortByPreference')
+    .mockImplementation((nodes) => (turn++ % 3 === 0 ? nodes.toReversed() : nodes));
+  onTestFinished(() => ranking.mockRestore());
+  const lookups = target.nodes
+    .filter(({ name }) => owners.includes(name))
+    .map((node) => vi.spyOn((node.databases.get('ranked') as unknown as Database).blobs, 'willBeNamed'));
+  await expectRestoredInPieces('ranked', target.nodes.find(({ name }) => !owners.includes(name))!);
+  const found = lookups.flatMap(({ mock }) => mock.results.map(({ value }) => value));
+  expect(new Set(found)).toEqual(new Set([true]));
+}, 60_000);
+
+test('the pieces of a document are sent again when the node lacks one, as after a failover', async () => {
+  await backUpLongDocument('moved', 3);
+  await target.must('root', 'PUT /moved?strategy=leaderless&n=3');
+  await target.caughtUp();
+  const first = target.nodes[0]!.databases.get('moved') as unknown as Database;
+  const firstPiece = vi.spyOn(first.blobs, 'willBeNamed').mockReturnValueOnce(false);
+  await expectRestoredInPieces('moved', target.nodes[0]!);
+  expect(firstPiece.mock.results[0]).toMatchObject({ value: false });
 }, 60_000);
 
 test('a deletion that a leaderless database has forgotten is undone too', async () => {

@@ -295,7 +295,9 @@ async function forwardToOwner(
   const isRepeatable = await bufferSmallRequestBody(exchange);
   if (leaderless.reachableOwners(name).length === 0)
     await sleepOnClock(exchange.services.clock, unreadHeartbeatsWaitMs);
-  for (const owner of leaderless.reachableOwners(name)) {
+  const fastestFirst = leaderless.reachableOwners(name);
+  // A restore sends a long document in several requests, which must reach one owner. The fastest may change between them.
+  for (const owner of exchange.segments[1] === '_restore' ? fastestFirst.toSorted() : fastestFirst) {
     const url = exchange.services.node.peers.find((peer) => peer.name === owner)?.url;
     if (url === undefined) continue;
     const forwarded = await forwarder.forward(exchange, { name: owner, url }, 'always');

@@ -21,6 +21,7 @@ export const restoreBatchDocumentsMax = 1_000;
 const pieceBytesMax = 4_194_304;
 /** When not even so few bytes arrive, the size is not the cause. */
 const pieceBytesMin = 1_024;
+const pieceRoundsMax = 3;
 
 export interface RestorePayloadDocument {
   /** The document as JSON, without its attachments. */
@@ -107,12 +108,20 @@ export class RestoreRequestSender {
     return true;
   }
 
+  /** A node lacks the first pieces if it has taken over halfway, as a new leader or owner does. All are then sent again. */
   async #sendInPieces(document: RestorePayloadDocument, kind: WriteKind): Promise<readonly RestoreRefusalReason[]> {
-    const contents: [string, readonly string[]][] = [];
-    for (const [name, content] of contentsOf(document)) contents.push([name, await this.#putPieces(content)]);
-    const request = requestText([document], kind, follows, Object.fromEntries(contents));
-    const pieces = await this.#putPieces(new Blob([request]));
-    return this.#post([document], asJson(JSON.stringify({ pieces })));
+    for (let round = 1; ; round++) {
+      const contents: [string, readonly string[]][] = [];
+      for (const [name, content] of contentsOf(document)) contents.push([name, await this.#putPieces(content)]);
+      const request = requestText([document], kind, follows, Object.fromEntries(contents));
+      const pieces = await this.#putPieces(new Blob([request]));
+      try {
+        return await this.#post([document], asJson(JSON.stringify({ pieces })));
+      } catch (error) {
+        const mayLackPieces = error instanceof NodeAdminRequestError && error.isFromNodeWith(400);
+        if (!mayLackPieces || round === pieceRoundsMax) throw error;
+      }
+    }
   }
 
   async #putPieces(content: Blob): Promise<readonly string[]> {
