@@ -69,8 +69,9 @@ async function openScene(world: World, replication: object, line: (send: typeof 
 
   async function expectAllInASecond(): Promise<void> {
     await world.time.wait(1_000);
-    const counts = [(await collect(replica.all())).length, changes.length, results.at(-1)?.length];
-    // A worker may get a change again from another replica.
+    // A feed and a worker get each change at least once: another replica may give it again.
+    const followed = new Set(changes.map(({ id }) => id));
+    const counts = [(await collect(replica.all())).length, followed.size, results.at(-1)?.length];
     expect([...counts, new Set(worker.done).size]).toEqual([written, written, written, written]);
     expect([replica.sync.state, faults]).toEqual(['synced', []]);
   }
