@@ -18,7 +18,7 @@ import { onAbort } from '../requests/waiting.ts';
 const probeMsMax = 5_000;
 /** The pieces of an answer that a proxy has held back follow each other faster. */
 const pauseMs = 250;
-/** Until the probe, a stream that flows has no longer pause. */
+/** A stream that flows pauses at most this long while its probe is due. */
 const flowingPauseMsMax = 1_000;
 const lineFeed = 10;
 

@@ -1,9 +1,9 @@
 /** Validates and reads the CORS settings that admins store through CouchDB's `_config` API, for the HTTP server. */
 
 import { OptionsError, parseCorsOrigin } from '../../../core/config/config.ts';
-import { TercetError } from '../../../core/errors/errors.ts';
 import type { ConfigSections, CorsSettings } from '../../../replication/services/node-services.ts';
 import { defaultCorsSettings } from './cors.ts';
+import { sectionsIfReadable } from './stored-http-settings.ts';
 
 /** A valid name of a header or method. Node would refuse to send any other text in a header. */
 const httpToken = /^[\w!#$%&'*+.^`|~-]+$/;
@@ -31,13 +31,8 @@ const cache = new WeakMap<ConfigSections, CorsSettings | undefined>();
 export function readStoredCorsSettings(settings: {
   readonly sections: () => ConfigSections;
 }): CorsSettings | undefined {
-  let sections: ConfigSections;
-  try {
-    sections = settings.sections();
-  } catch (error) {
-    if (error instanceof TercetError) return undefined;
-    throw error;
-  }
+  const sections = sectionsIfReadable(settings);
+  if (sections === undefined) return undefined;
   if (!cache.has(sections)) cache.set(sections, inForce(sections));
   return cache.get(sections);
 }

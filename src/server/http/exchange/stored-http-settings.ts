@@ -31,7 +31,7 @@ const limitsBySections = new WeakMap<ConfigSections, HttpLimits>();
 
 /** The node's own limits, raised by the settings. */
 export function httpLimitsInForce(services: Settings, own: HttpLimits): HttpLimits {
-  const sections = sectionsIfReadable(services);
+  const sections = sectionsIfReadable(services.settings);
   if (sections === undefined) return own;
   if (!limitsBySections.has(sections)) limitsBySections.set(sections, raiseLimits(own, sections));
   return limitsBySections.get(sections)!;
@@ -62,7 +62,7 @@ export function loginRequiredError(): TercetError {
 
 /** The value of `WWW-Authenticate` for answers with the status 401. */
 export function storedAuthChallenge(services: Settings): string | undefined {
-  const challenge = sectionsIfReadable(services)?.get('chttpd')?.get('WWW-Authenticate');
+  const challenge = sectionsIfReadable(services.settings)?.get('chttpd')?.get('WWW-Authenticate');
   return challenge !== undefined && isAuthChallenge(challenge) ? challenge : undefined;
 }
 
@@ -72,7 +72,7 @@ export function isAuthChallenge(text: string): boolean {
 }
 
 /** Every request needs these settings, even one whose answer reports that the disk fails. */
-function sectionsIfReadable({ settings }: Settings): ConfigSections | undefined {
+export function sectionsIfReadable(settings: { sections(): ConfigSections } | undefined): ConfigSections | undefined {
   try {
     return settings?.sections();
   } catch (error) {
