@@ -63,6 +63,13 @@ async function untilEqual(): Promise<void> {
   }, 'all nodes have the same');
 }
 
+function untilAllHaveMoved(remainingNames: string): Promise<void> {
+  return eventually(async () => {
+    const names = await Promise.all(members.map(({ url }) => ok(url, 'GET', '/_all_dbs')));
+    return names.every((each) => each.join() === remainingNames);
+  }, 'every node has brought its own documents into the region');
+}
+
 /** Writes at a node until stopped, and remembers what was acknowledged. A node that restarts answers nothing for a moment. */
 function writeAt({ url }: Member, prefix: string) {
   const written: string[] = [];
@@ -110,11 +117,6 @@ test('nodes with data become one region, one after the other, and one leaves it:
   });
   await untilEqual();
   const before = Object.keys(await contentOf(`${n1.url}/notes`));
-  // Over HTTP, a node would pass a local document on to the others that it reaches.
-  for (const [at, { node }] of members.entries())
-    await node.databases
-      .get('notes')
-      .writeLocal(`_local/of n${at + 1}`, undefined, Buffer.from(JSON.stringify({ at })));
   const writers = members.map((member, at) => writeAt(member, `by-n${at + 1}`));
   for (const [at, member] of members.entries()) {
     await member.restart('seoul');
@@ -122,15 +124,11 @@ test('nodes with data become one region, one after the other, and one leaves it:
   }
   const written = (await Promise.all(writers.map((stop) => stop()))).flat();
   expect(written.length).toBeGreaterThan(20);
-  await eventually(async () => {
-    const names = await Promise.all(members.map(({ url }) => ok(url, 'GET', '/_all_dbs')));
-    return names.every((each) => each.join() === '_replicator,_users,notes');
-  }, 'every node has brought its own documents into the region');
+  await untilAllHaveMoved('_replicator,_users,notes');
   await untilEqual();
   await mustHave([...before, ...written]);
   const infos = await Promise.all(members.map(({ url }) => ok(url, 'GET', '/notes')));
   expect(new Set(infos.map(({ update_seq }) => update_seq)).size).toBe(1);
-  for (const at of [0, 1, 2]) expect(await ok(n1.url, 'GET', `/notes/_local/of%20n${at + 1}`)).toMatchObject({ at });
   expect(await ok(n3.url, 'GET', '/notes/_security')).toMatchObject({ admins: { names: ['anna'] } });
 
   await n3.restart('oregon');
@@ -147,4 +145,33 @@ test('nodes with data become one region, one after the other, and one leaves it:
   await ok(n1.url, 'PUT', '/notes/n1-alone', {});
   const all = [...before, ...written, 'in-oregon', 'in-seoul', 'last-in-oregon', 'n1-alone'];
   await mustHave(all, [n1]);
+}, 90_000);
+
+test('a region gets the latest version of each local document, also of a database without other documents', async () => {
+  const { url } = members[0]!;
+  const names = ['filled', 'empty'];
+  for (const name of names) {
+    await eventually(async () => (await call(url, 'PUT', `/${name}?strategy=multi-leader`)).status === 201, 'a leader');
+    await eventually(async () => members.every(({ node }) => node.databases.has(name)), 'it is there');
+  }
+  await ok(url, 'PUT', '/filled/a', {});
+  // Over HTTP, a node would pass a local document on to the others that it reaches.
+  for (const [at, { node }] of members.entries())
+    for (const name of names) {
+      const write = (id: string, earlierWrites: number) =>
+        node.databases
+          .get(name)
+          .replaceLocal({ id, named: `0-${earlierWrites}`, body: Buffer.from(JSON.stringify({ at })) });
+      await write(`_local/of n${at + 1}`, 0);
+      await write('_local/shared', [1, 3, 2][at]!);
+    }
+  for (const [at, member] of members.entries()) {
+    await member.restart('seoul');
+    if (at > 0) await untilRegionHas(at + 1, ...members.slice(0, at + 1));
+  }
+  await untilAllHaveMoved('_replicator,_users,empty,filled');
+  for (const name of names) {
+    for (const at of [0, 1, 2]) expect(await ok(url, 'GET', `/${name}/_local/of%20n${at + 1}`)).toMatchObject({ at });
+    expect(await ok(url, 'GET', `/${name}/_local/shared`)).toMatchObject({ at: 1, _rev: '0-4' });
+  }
 }, 90_000);

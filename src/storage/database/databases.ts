@@ -75,7 +75,7 @@ export interface DatabaseToSwapIn extends Pick<CreateDatabaseOptions, 'incarnati
   /** The number that it has now, or a reserved one. */
   readonly number: number;
   /** Asked once the old databases take no more writes. False: it is deleted instead. Default: true. */
-  readonly isWorthKeeping?: () => boolean;
+  readonly isWorthKeeping?: () => Promise<boolean>;
 }
 
 interface Replacement {
@@ -380,7 +380,11 @@ export class Databases {
       const names = new Set([...dropped, ...placed.map(({ name }) => name)]);
       const before = [...names].filter((name) => this.#open.has(name));
       await Promise.all(await mapInTimeSlices(allDatabasesTenant, before, (name) => this.get(name).retire(refusal)));
-      const staying = placed.filter(({ isWorthKeeping }) => isWorthKeeping?.() !== false);
+      const worthless = new Set<DatabaseToSwapIn>();
+      await forEachConcurrently(placed, OPENED_AT_ONCE, async (each) => {
+        if ((await each.isWorthKeeping?.()) === false) worthless.add(each);
+      });
+      const staying = placed.filter((each) => !worthless.has(each));
       const kept = new Set(staying.map(({ number }) => number));
       const gone = before.map((name) => this.numberOf(name)).filter((number) => !kept.has(number));
       const marker = Buffer.from('replaced');

@@ -6,7 +6,7 @@
 import { failure } from '../../core/errors/errors.ts';
 import { readUnlessDamaged } from '../store/damaged-values.ts';
 import { type DatabaseKeyBuilder, databaseKeyKinds, documentIdOfKey } from '../store/keys.ts';
-import type { StoreReader } from '../store/store.ts';
+import type { StoreReader, StoreScanOptions } from '../store/store.ts';
 import { isReplicationCheckpoint } from './backup/backed-up-locals.ts';
 import type { DatabaseStoreAndKeyBuilder } from './context.ts';
 import type { AllDocumentsQuery } from './model.ts';
@@ -141,12 +141,13 @@ function countOf(revision: string): number {
 export async function* scanLocalDocuments(
   { store, keys }: { readonly store: StoreReader; readonly keys: DatabaseKeyBuilder },
   query: LocalDocumentsQuery,
+  options: Pick<StoreScanOptions, 'onLost'> = {},
 ): AsyncIterable<readonly LocalDocument[]> {
   let skip = query.skip ?? 0;
   let left = query.limit ?? Number.POSITIVE_INFINITY;
   if (left <= 0) return;
   const range = documentIdKeyRange(keys, databaseKeyKinds.local, query);
-  for await (const entries of store.scan(range, { reverse: query.descending === true })) {
+  for await (const entries of store.scan(range, { ...options, reverse: query.descending === true })) {
     const skipped = Math.min(skip, entries.length);
     skip -= skipped;
     const documents = entries

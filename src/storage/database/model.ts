@@ -409,7 +409,7 @@ export type DatabaseReplicationConfig =
       readonly movesInto?: string;
       /** The identity of that database. Another one may have its name later, and gets nothing. */
       readonly movesIntoIdentity?: string;
-      /** The place up to which this one has only what an earlier switch had gathered. Default 0. */
+      /** The place up to which this one has only what an earlier switch had gathered. Absent: no switch has set it aside. */
       readonly movesAfter?: number;
     })
   | (Extract<ReplicationStrategyChoice, { strategy: 'multi-leader' }> &

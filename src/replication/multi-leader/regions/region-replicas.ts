@@ -37,6 +37,7 @@ import { decodeStoredLogEntry, raftLogKeyRange } from '../../log/group/log-stora
 import { asRaftTerm, type RaftLogEntry } from '../../log/group/raft/log-entry.ts';
 import { toStateMachineEntries } from '../../log/group/replica.ts';
 import type { ReceivedSnapshot, SnapshotInstallPlan } from '../../log/state-transfer/snapshot-install-plan.ts';
+import { hasLocalDocumentsToMove } from '../../replicator/move-local-documents.ts';
 import { buildRegionMembershipStoreWrite, type RegionMembershipRecord } from './region-record.ts';
 import { RegionStateMachine } from './region-state-machine.ts';
 
@@ -247,7 +248,7 @@ function renameOwnReplica(databases: Databases, name: string, identity: string):
     incarnation,
     replication: { strategy: 'multi-leader', movesInto: name, movesIntoIdentity: identity },
     // Its first write may be on its way to the disk now.
-    isWorthKeeping: () => own.place > 0,
+    isWorthKeeping: async () => own.place > 0 || hasLocalDocumentsToMove(own),
   };
 }
 

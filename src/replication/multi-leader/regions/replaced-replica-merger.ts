@@ -64,13 +64,13 @@ export class ReplacedReplicaMerger extends BackgroundTask {
       if (this.#jobs.has(name)) continue;
       const finish = (work: Promise<void>) =>
         void work.finally(() => this.#jobs.delete(name)).then(() => this.wakeSoon(), onDefect);
-      // A node that had an empty disk has one such replica for each database, also for those that were deleted since.
-      if (!moving.hasOwnWrites(name)) {
+      const into = moving.targetOf(name);
+      // The replica of a database that was deleted meanwhile stays for the operator, if it has documents.
+      if (!moving.hasOwnWrites(name) || (into === undefined && databases.get(name).place === 0)) {
         this.#jobs.set(name, undefined);
         finish(databases.delete(name));
         continue;
       }
-      const into = moving.targetOf(name);
       if (into === undefined || clock.monotonic() < (this.#retryAt.get(name) ?? 0)) continue;
       const request = moveRequestOf(name, into);
       this.#jobs.set(name, scheduler.jobIdOf(request));

@@ -40,7 +40,8 @@ export class ReplacedReplicaTracker {
   hasOwnWrites(name: string): boolean {
     const replication = this.#databases.replication(name);
     const after = 'movesAfter' in replication ? replication.movesAfter : undefined;
-    return this.#databases.get(name).place > (after ?? 0);
+    // The feed does not show local documents, and only a switch has gathered those.
+    return after === undefined || this.#databases.get(name).place > after;
   }
 
   /** The database into which a replica moves. Undefined: it was deleted, and another one of its name gets nothing. */
