@@ -184,6 +184,36 @@ describe.each(engines)('%s', (engine) => {
     await expect(closing).rejects.toThrow('no room left');
   });
 
+  // Only Chromium can change its quota while it runs.
+  if (engine === 'chromium')
+    it('a vote counts once that a full page has sent, when a worker learns of the rules', async () => {
+      const { host, name, origin, remote, syncedTab, worker } = await appWith('Web Worker');
+      const votes = async () => ((await remote.get('b')) as { votes?: number }).votes;
+      await remote.put({ _id: 'b', votes: 0 } as never);
+      const session = await pageOf(host)!.context().newCDPSession(pageOf(host)!);
+      await session.send('Storage.overrideQuotaForOrigin', { origin, quotaSize: 1_000_000 });
+      const page = await syncedTab();
+      await world.setOffline(page, true);
+      await shown(page, 'notes.sync.state').toBe('offline');
+      // A closed device stores the edit, and does not try to send it.
+      await page.evaluate("device.close().then(() => notes.update('b', () => ({ votes: 1 })))");
+      await session.send('Storage.overrideQuotaForOrigin', { origin, quotaSize: 1 });
+      // Chromium looks at the quota again only for a write that exceeds the former one.
+      expect(await page.evaluate('outcome(notes.add({ text: noise(2_000_000) }))')).toBe('StorageFullError');
+      await world.setOffline(page, false);
+      await page.reload();
+      await expect.poll(votes).toBe(1);
+      await page.close();
+      await session.send('Storage.overrideQuotaForOrigin', { origin });
+      await world.scene.tercet.switchDatabase(name, {
+        strategy: 'multi-leader',
+        resolver: 'merge',
+        fields: { votes: 'counter' },
+      });
+      await worker.evaluate('start().synced()');
+      expect(await votes()).toBe(1);
+    });
+
   it('a worker that starts again has its checkpoints, and forgets the right replica', async () => {
     const { worker } = await appWith('Web Worker');
     const news = "ids(notes.changes({ checkpoint: 'badge' }))";

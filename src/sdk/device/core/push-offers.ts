@@ -48,11 +48,15 @@ export type PushRefusal = Pick<RefusedDocumentVersion, 'error' | 'reason'>;
 
 /** Keeps a draft's next save, and new rules of fields, from replacing a revision. The result must be stored before the offer leaves. */
 export function freezeDraftRevisions(entry: DeviceDocumentEntry): DeviceDocumentEntry {
-  if (!entry.versions.some(({ draft, unoffered }) => draft || unoffered)) return entry;
+  if (isFrozen(entry)) return entry;
   return {
     ...entry,
     versions: entry.versions.map((version) => ({ ...version, draft: undefined, unoffered: undefined })),
   };
+}
+
+export function isFrozen(entry: DeviceDocumentEntry): boolean {
+  return !entry.versions.some(({ draft, unoffered }) => draft || unoffered);
 }
 
 export function buildDocumentPushOffer(entry: DeviceDocumentEntry): DocumentPushOffer {

@@ -22,6 +22,7 @@ import type { DatabaseOptions, DeviceOptions, Draft, Refused, SyncStatus } from 
 import { StorageFullError } from '../ports/storage.ts';
 import { DeviceReplica, type DeviceReplicaOptions } from '../storage/device-replica.ts';
 import { noteOpenedDatabase } from '../storage/stored-databases.ts';
+import { forgetOfferRecord, prepareOfferRecord } from '../storage/unrecorded-offers.ts';
 import { clearDeviceReplica, transferAnonymousEdits } from '../storage/user-replicas.ts';
 import type { DeviceHttpClient } from '../sync/device-http-client.ts';
 import type { DeviceSyncContext } from '../sync/sync-link.ts';
@@ -211,6 +212,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     // A later write would bring its document back. Loading writes too, when it takes up edits.
     await Promise.allSettled([this.#loading, ...this.flush()]);
     await clearDeviceReplica(replica, () => false);
+    await forgetOfferRecord(replica);
     for (const key of [...notes.keys()]) if (key.includes(replica.space)) notes.set(key, undefined);
   }
 
@@ -381,6 +383,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     // A database that was closed meanwhile has stopped following its replica.
     if (link === this.link) this.#facts = replica.pages.facts;
     // A full device must still show its documents.
+    await prepareOfferRecord(replica).catch(onFault);
     await this.#recoverEdits(replica).catch(onFault);
     // The nodes get such a database only at a sign-in, and under another name.
     if (parseSharedDatabaseName(this.name)?.creator === anonymousDatabaseCreatorHash)

@@ -3,9 +3,11 @@
 import { takeOverBlindCreation } from '../core/blind-creations.ts';
 import { blindCut, hasUnsentOrRefusedEdits } from '../core/document-entry.ts';
 import { mergeDeviceDocumentEntries } from '../core/pulled-documents.ts';
+import { freezeDraftRevisions } from '../core/push-offers.ts';
 import { recordReturnedValues } from '../core/returned-values.ts';
 import { attachmentHashesOf } from './attachment-store.ts';
 import type { DeviceReplica } from './device-replica.ts';
+import { areAllOffersRecorded } from './unrecorded-offers.ts';
 
 /** Removes all documents and files of which the nodes have a copy. */
 export async function clearDeviceReplica(replica: DeviceReplica, isKept = hasUnsentOrRefusedEdits): Promise<void> {
@@ -23,9 +25,12 @@ export async function transferAnonymousEdits({ from, to }: Record<'from' | 'to',
     const content = await from.files.get(hash);
     if (content) await to.files.add('', content);
   }
-  if (entries.length > 0)
+  // A node may have the edits of a replica that was too full to record that.
+  const given =
+    entries.length === 0 || (await areAllOffersRecorded(from)) ? entries : entries.map(freezeDraftRevisions);
+  if (given.length > 0)
     await to.change((pages, context) => ({
-      entries: entries.map((entry) => {
+      entries: given.map((entry) => {
         const [own, other] = [pages.entry(entry.id), recordReturnedValues(entry, context)];
         return other.cut === blindCut
           ? takeOverBlindCreation(own, other, context)

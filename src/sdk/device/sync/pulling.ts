@@ -7,8 +7,9 @@ import { databaseCreationBody } from '../../client/strategies/database-creation-
 import { awaitsAnswerById } from '../core/document-entry.ts';
 import type { DeviceSyncMetadata } from '../core/pages.ts';
 import { fieldRulesFromPull, replicaChangeFromPull } from '../core/pulled-batch.ts';
+import { areAllOffersRecorded } from '../storage/unrecorded-offers.ts';
 import type { BatchReceiver } from './batch-receiver.ts';
-import { type DeviceSyncContext, unfrozenOfferKeyPrefix } from './sync-link.ts';
+import type { DeviceSyncContext } from './sync-link.ts';
 
 export interface PullProgress {
   /** No pull has come to its end since the tab was opened, the connection broke, or another node answered. */
@@ -111,9 +112,9 @@ async function store(
     let fits = false;
     opening = { ...opening!, anew: false, rewound: false, doubted: false };
     [checkpoint, asked, length] = [undefined, asked - checkpointedCount, 0];
+    const mayRedo = await areAllOffersRecorded(replica);
     await replica.change((pages) => {
       fits = pages.facts.position === position && !signal.aborted;
-      const mayRedo = !replica.options.storage.notes.get(unfrozenOfferKeyPrefix + replica.space);
       return fits
         ? replicaChangeFromPull(
             pages,

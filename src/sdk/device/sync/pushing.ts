@@ -8,7 +8,7 @@ import {
   type DeviceWriteContext,
   neverAcknowledgedRevisions,
 } from '../core/document-entry.ts';
-import type { DeviceReplicaChange, DeviceReplicaPageIndex, DeviceSyncMetadata } from '../core/pages.ts';
+import type { DeviceReplicaChange, DeviceReplicaPageIndex } from '../core/pages.ts';
 import { replicaChangeFromPush } from '../core/pulled-batch.ts';
 import { PushDeltaEncoder } from '../core/push-deltas.ts';
 import {
@@ -17,15 +17,18 @@ import {
   buildDocumentPushOffer,
   type DocumentPushOffer,
   freezeDraftRevisions,
+  isFrozen,
   type PushRefusal,
 } from '../core/push-offers.ts';
 import { PushOutbox, unsentContentBytesOf, unsentEditsFingerprint } from '../core/push-outbox.ts';
 import { RecentlyAcknowledgedPushes } from '../core/push-receipts.ts';
 import { withdrawRefusedMerges } from '../core/refused-merges.ts';
 import { StorageFullError } from '../ports/storage.ts';
+import type { DeviceReplica } from '../storage/device-replica.ts';
+import { noteUnrecordedOffer } from '../storage/unrecorded-offers.ts';
 import { recoverFromLostAttachments } from './lost-attachments.ts';
 import { buildPushRequestBody } from './push-body.ts';
-import { type DeviceSyncContext, unfrozenOfferKeyPrefix } from './sync-link.ts';
+import type { DeviceSyncContext } from './sync-link.ts';
 
 type Failed = PushRefusal & { readonly id: string; readonly rev?: string };
 type Decide = (pages: DeviceReplicaPageIndex, context: DeviceWriteContext) => DeviceReplicaChange | undefined;
@@ -83,9 +86,8 @@ export class UnsentEditPusher {
       return { entries: chosen.flat() };
     };
     const areFrozen = chosen.flat().every(isFrozen) || (await this.#store(freeze));
-    const drafts = planDraftOffers(areFrozen, replica.pages.facts);
-    if (drafts === 'send_unfrozen') replica.options.storage.notes.set(unfrozenOfferKeyPrefix + replica.space, 'yes');
-    else if (drafts === 'hold_back') chosen = choose().map((entries) => entries.filter(isFrozen));
+    const drafts = await planDraftOffers(areFrozen, replica);
+    if (drafts === 'hold_back') chosen = choose().map((entries) => entries.filter(isFrozen));
 
     const [foreground = [], background = []] = chosen.map((entries) =>
       entries.map(buildDocumentPushOffer).map((offer) => (hasMoved ? receipts.shortened(offer) : offer)),
@@ -186,22 +188,17 @@ export class UnsentEditPusher {
   }
 }
 
-function isFrozen(entry: DeviceDocumentEntry): boolean {
-  return freezeDraftRevisions(entry) === entry;
-}
-
 /**
  * A draft's next save replaces its last revision, unless the replica has stored that one as frozen. A full device cannot store that.
  *
- * | Frozen | Rules of fields | Plan            | The draft's next save                                 |
- * |--------|-----------------|-----------------|-------------------------------------------------------|
- * | yes    | any             | `send`          | follows the offered revision                          |
- * | no     | no              | `send_unfrozen` | at worst stands beside the offered revision           |
- * | no     | yes             | `hold_back`     | would stand beside it, and the rules would count both |
+ * | Frozen | Rules of fields | Plan                       | The draft's next save                                 |
+ * |--------|-----------------|----------------------------|-------------------------------------------------------|
+ * | yes    | any             | `send`                     | follows the offered revision                          |
+ * | no     | no              | `send`, if it can be noted | at worst stands beside the offered revision           |
+ * | no     | yes             | `hold_back`                | would stand beside it, and the rules would count both |
  */
-function planDraftOffers(areFrozen: boolean, { fields }: DeviceSyncMetadata): 'send' | 'send_unfrozen' | 'hold_back' {
-  if (areFrozen) return 'send';
-  return fields ? 'hold_back' : 'send_unfrozen';
+async function planDraftOffers(areFrozen: boolean, replica: DeviceReplica): Promise<'send' | 'hold_back'> {
+  return areFrozen || (!replica.pages.facts.fields && (await noteUnrecordedOffer(replica))) ? 'send' : 'hold_back';
 }
 
 /**

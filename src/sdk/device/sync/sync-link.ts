@@ -17,6 +17,3 @@ export interface DeviceSyncContext extends Pick<DatabaseOptions<unknown>, 'attac
   /** Only of a shared database. Gives whether it has created it. */
   readonly createIfNew: (() => Promise<boolean>) | undefined;
 }
-
-/** Begins the key in `storage.notes` of a replica that was too full to record an offer. It never makes edits again under new rules. */
-export const unfrozenOfferKeyPrefix = 'offered ';

@@ -1,0 +1,66 @@
+/**
+ * Remembers that a device has sent edits while it was too full to record that in their entries. Such a replica must not make its
+ * edits again under new rules, because a node would count them twice (core/unruled-edits.ts).
+ *
+ * A note says so, but pages and workers have separate notes. So they share a record too, which is written while there is room, and
+ * changed by a removal, which a full storage still takes:
+ *
+ *     two pages   all offers are recorded
+ *     one page    an offer is not recorded
+ *     no page     only the note can tell; a worker, which cannot read it, sends nothing unrecorded and makes no edit again
+ */
+
+import { isFrozen } from '../core/push-offers.ts';
+import type { DevicePageScanOptions, DeviceStorage } from '../ports/storage.ts';
+import type { DeviceReplica } from './device-replica.ts';
+
+const wholeRecord = [0, 1];
+const keyOf = ({ space }: DeviceReplica) => `offered ${space}`;
+const isWorker = ({ options }: DeviceReplica) => Boolean(options.storage.notes.load);
+
+/** Call it before the first edit. @throws StorageFullError, and the record stays missing */
+export async function prepareOfferRecord(replica: DeviceReplica): Promise<void> {
+  const { notes, spaces } = replica.options.storage;
+  if (!spaces || (await countPages(replica)) > 0) return;
+  // An unrecorded offer matters only while its edit could be made again.
+  if (isWorker(replica) ? !replica.pending().every(isFrozen) : notes.get(keyOf(replica))) return;
+  const added = wholeRecord.map((number) => ({ number, epoch: '', facts: { sequence: 0 }, text: '' }));
+  await transact(replica, 'relaxed', (found) => (found.length > 0 ? undefined : { added, removed: [] }));
+}
+
+export async function areAllOffersRecorded(replica: DeviceReplica): Promise<boolean> {
+  const { notes, spaces } = replica.options.storage;
+  const pageCount = spaces ? await countPages(replica) : wholeRecord.length;
+  return !notes.get(keyOf(replica)) && (pageCount === 0 ? !isWorker(replica) : pageCount === wholeRecord.length);
+}
+
+/** False: some page or worker would not learn of the offer, so it must not be made. @throws StorageFullError */
+export async function noteUnrecordedOffer(replica: DeviceReplica): Promise<boolean> {
+  const { notes, spaces } = replica.options.storage;
+  if (!isWorker(replica)) notes.set(keyOf(replica), 'yes');
+  if (!spaces) return true;
+  if ((await countPages(replica)) === 0) return !isWorker(replica);
+  await transact(replica, 'durable', () => ({ added: [], removed: [1] }));
+  return true;
+}
+
+export async function forgetOfferRecord(replica: DeviceReplica): Promise<void> {
+  if (replica.options.storage.spaces) await transact(replica, 'durable', () => ({ added: [], removed: wholeRecord }));
+}
+
+async function countPages(replica: DeviceReplica): Promise<number> {
+  let count = 0;
+  await transact(replica, 'read', ({ length }) => {
+    count = length;
+    return undefined;
+  });
+  return count;
+}
+
+function transact(
+  replica: DeviceReplica,
+  access: DevicePageScanOptions['access'],
+  decide: Parameters<DeviceStorage['pages']>[1],
+): Promise<void> {
+  return replica.options.storage.pages({ space: keyOf(replica), from: 0, limit: wholeRecord.length, access }, decide);
+}
