@@ -63,6 +63,12 @@ async function untilEqual(): Promise<void> {
   }, 'all nodes have the same');
 }
 
+async function createOnAllNodes(name: string): Promise<void> {
+  const create = () => call(members[0]!.url, 'PUT', `/${name}?strategy=multi-leader`);
+  await eventually(async () => (await create()).status === 201, 'a leader');
+  await eventually(async () => members.every(({ node }) => node.databases.has(name)), 'it is there');
+}
+
 function untilAllHaveMoved(remainingNames: string): Promise<void> {
   return eventually(async () => {
     const names = await Promise.all(members.map(({ url }) => ok(url, 'GET', '/_all_dbs')));
@@ -147,13 +153,30 @@ test('nodes with data become one region, one after the other, and one leaves it:
   await mustHave(all, [n1]);
 }, 90_000);
 
+test('of two nodes that enter a region at once, neither replaces a later local document of the other', async () => {
+  const [n1, ...others] = members as [Member, Member, Member];
+  await createOnAllNodes('notes');
+  await n1.restart('seoul');
+  const ids = Array.from({ length: 300 }, (_, at) => `_local/${at}`);
+  for (const [at, { node }] of others.entries()) {
+    const write = (id: string, place: number) => {
+      const isLater = place % 2 === at;
+      const body = Buffer.from(JSON.stringify({ isLater }));
+      return node.databases.get('notes').replaceLocal({ id, named: isLater ? '0-9' : '0-1', body });
+    };
+    await Promise.all(ids.map(write));
+  }
+  await Promise.all(others.map((member) => member.restart('seoul')));
+  await untilRegionHas(3, ...members);
+  await untilAllHaveMoved('_replicator,_users,notes');
+  const { rows } = await ok(n1.url, 'POST', '/notes/_local_docs?include_docs=true', { keys: ids });
+  expect(rows.filter(({ doc }: { doc: { isLater: boolean } }) => doc.isLater)).toHaveLength(ids.length);
+}, 90_000);
+
 test('a region gets the latest version of each local document, also of a database without other documents', async () => {
   const { url } = members[0]!;
   const names = ['filled', 'empty'];
-  for (const name of names) {
-    await eventually(async () => (await call(url, 'PUT', `/${name}?strategy=multi-leader`)).status === 201, 'a leader');
-    await eventually(async () => members.every(({ node }) => node.databases.has(name)), 'it is there');
-  }
+  for (const name of names) await createOnAllNodes(name);
   await ok(url, 'PUT', '/filled/a', {});
   // Over HTTP, a node would pass a local document on to the others that it reaches.
   for (const [at, { node }] of members.entries())

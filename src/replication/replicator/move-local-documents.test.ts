@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { openTestDatabases } from '../../../test/support/memory-database.ts';
+import { collectBatches, openTestDatabases } from '../../../test/support/memory-database.ts';
 import { systemClock } from '../../core/runtime/system-clock.ts';
 import type { Database } from '../../storage/database/database.ts';
 import { databaseKeyKinds } from '../../storage/store/keys.ts';
@@ -18,7 +18,7 @@ async function openMove() {
   async function move() {
     const target = { replica, address: undefined, connectionsMax: 2, idleMs: 1_000, retrier };
     await moveLocalDocuments(from, target, new AbortController().signal);
-    const moved = (await Array.fromAsync(replica.localDocuments({}))).flat();
+    const moved = await collectBatches(replica.localDocuments({}));
     return Object.fromEntries(moved.map(({ body, id }) => [id, JSON.parse(Buffer.from(body).toString())]));
   }
   return { from, move, replica, store };

@@ -5,6 +5,7 @@
  * Of two versions the database keeps the one that was written more often. Checkpoints are true only of their replica, and stay behind.
  */
 
+import { TercetError } from '../../core/errors/errors.ts';
 import { forEachConcurrently } from '../../core/runtime/bounded-concurrency.ts';
 import { isReplicationCheckpoint } from '../../storage/database/backup/backed-up-locals.ts';
 import type { Database } from '../../storage/database/database.ts';
@@ -14,7 +15,6 @@ import {
   previousLocalDocumentRevision,
   scanLocalDocuments,
 } from '../../storage/database/local-documents.ts';
-import { readUnlessDamaged } from '../../storage/store/damaged-values.ts';
 import { ReplicatorHttpClient } from './http-client.ts';
 import type { MoveTarget } from './move-purges.ts';
 
@@ -43,16 +43,18 @@ async function* localDocumentsToMove(replica: Database): AsyncIterable<readonly 
     yield documents.filter(({ body }) => !isReplicationCheckpoint(body));
 }
 
-async function writeIfNewer(replica: Database, local: LocalDocument): Promise<void> {
-  const { body, id, revision } = local;
-  const present = readUnlessDamaged(() => replica.readLocal(id));
-  if (isNewerLocalDocument(local, present))
-    await replica.replaceLocal({ id, named: previousLocalDocumentRevision(revision), body });
+async function writeIfNewer(replica: Database, { body, id, revision }: LocalDocument): Promise<void> {
+  try {
+    await replica.replaceLocal({ id, named: previousLocalDocumentRevision(revision), body, replaces: 'older' });
+  } catch (error) {
+    if (!(error instanceof TercetError && error.code === 'conflict')) throw error;
+  }
 }
 
 async function putIfNewer(client: ReplicatorHttpClient, local: LocalDocument, signal: AbortSignal): Promise<void> {
   const { body, id, revision } = local;
   const path = `/_local/${encodeURIComponent(id.slice('_local/'.length))}`;
+  // A leader before 0.6.0 replaces any version. Later ones compare within the write, and answer 409.
   const present = await client.json({ method: 'GET', path, signal });
   if (present.status !== 404) {
     client.requireSuccess(present, 'Reading a local document');
@@ -61,5 +63,5 @@ async function putIfNewer(client: ReplicatorHttpClient, local: LocalDocument, si
   }
   const withRevision = `${path}?rev=${previousLocalDocumentRevision(revision)}`;
   const written = await client.json({ method: 'PUT', path: withRevision, body: Buffer.from(body), signal });
-  client.requireSuccess(written, 'Moving a local document');
+  if (written.status !== 409) client.requireSuccess(written, 'Moving a local document');
 }

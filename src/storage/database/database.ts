@@ -120,7 +120,7 @@ import {
   WriteBatch,
   type WriteBatchContext,
 } from './writing/write-batch.ts';
-import type { DatabaseWriteOptions, DatabaseWritePath } from './writing/write-path.ts';
+import type { DatabaseWriteOptions, DatabaseWritePath, LocalDocumentUpdate } from './writing/write-path.ts';
 
 export class Database {
   readonly name: string;
@@ -427,17 +427,19 @@ export class Database {
 
   /**
    * Writes a local document, or deletes it when there is no body, whatever the current revision is. The new revision is
-   * later than the current one and than `named`. @throws TercetError not_found when there is nothing to delete
+   * later than the current one and than `named`.
+   * @throws TercetError `not_found` when there is nothing to delete; `conflict` when it `replaces` only an older one, and finds a later one than `named`
    */
   replaceLocal(
     {
+      body,
       id,
       named,
-      body,
-    }: { readonly id: string; readonly named: string | undefined; readonly body: Uint8Array | undefined },
+      replaces = 'anything',
+    }: Omit<LocalDocumentUpdate, 'base'> & { readonly named: string | undefined },
     options: DatabaseWriteOptions = {},
   ): Promise<string> {
-    const local = { id, base: named, replaces: 'anything', body } as const;
+    const local = { id, base: named, replaces, body };
     return this.#throughGate(options, () => this.admission.writeLocal(local, options));
   }
 

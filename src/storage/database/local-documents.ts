@@ -58,16 +58,17 @@ export function applyLocalDocumentUpdate(
   const key = context.keys.ofText(databaseKeyKinds.local, write.id);
   const current = readInBatch(batch, context, write.id);
   if (write.body === undefined && current === undefined) throw failure('not_found', 'missing');
-  if (write.replaces !== 'anything' && current?.revision !== write.base) throw failure('conflict');
+  const [before = 0, known = 0] = [current?.revision, write.base].map((one) => (one === undefined ? 0 : countOf(one)));
+  if (write.replaces === undefined && current?.revision !== write.base) throw failure('conflict');
+  if (write.replaces === 'older' && before > known) throw failure('conflict');
   recordChangeForBackups(batch, context, write);
   if (write.body === undefined) {
     batch.add({ kind: 'delete', key });
     return '0-0';
   }
   // The client may know a later revision from another replica. The new one must be later than that too.
-  const [before, known] = [current?.revision, write.base].map((one) => (one === undefined ? 0 : countOf(one)));
-  if (known! > Math.max(before!, countKnownMax)) throw failure('conflict');
-  const count = Math.min(Math.max(before!, known!) + 1, countMax);
+  if (known > Math.max(before, countKnownMax)) throw failure('conflict');
+  const count = Math.min(Math.max(before, known) + 1, countMax);
   batch.add({ kind: 'put', key, value: encodeLocalDocument(count, write.body) });
   return `0-${count}`;
 }

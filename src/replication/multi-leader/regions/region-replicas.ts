@@ -247,8 +247,8 @@ function renameOwnReplica(databases: Databases, name: string, identity: string):
     number: databases.numberOf(name),
     incarnation,
     replication: { strategy: 'multi-leader', movesInto: name, movesIntoIdentity: identity },
-    // Its first write may be on its way to the disk now.
-    isWorthKeeping: async () => own.place > 0 || hasLocalDocumentsToMove(own),
+    // Its first write may be on its way to the disk now. A scan that fails here is repeated by the move, which reports it.
+    isWorthKeeping: async () => own.place > 0 || hasLocalDocumentsToMove(own).catch(() => true),
   };
 }
 

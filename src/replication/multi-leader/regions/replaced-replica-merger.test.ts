@@ -37,6 +37,26 @@ test('documents of a deleted database do not move into a new one of its name', a
   expect(moved).toEqual([{ kind: 'local', name: 'notes-local-2' }]);
 });
 
+test('a replica without a database to move into is deleted only if it has no local document either', async () => {
+  const databases = await openTestDatabases();
+  const replication = { strategy: 'multi-leader', movesInto: 'notes', movesIntoIdentity: 'notes' } as const;
+  const setAside = (name: string) => databases.create(name, { incarnation: 'a'.repeat(16), replication });
+  await (await setAside('notes-local-1')).writeLocal('_local/a', undefined, Buffer.from('{}'));
+  await setAside('notes-local-2');
+  const movingIn = new ReplacedReplicaMerger({
+    databases,
+    moving: new ReplacedReplicaTracker(databases),
+    scheduler: {} as never,
+    clock: systemClock,
+    log: { info: () => {}, warn: () => {}, error: () => {} },
+    onDefect: (error) => expect.fail(String(error)),
+  });
+  onTestFinished(() => movingIn.close());
+  movingIn.start();
+  await vi.waitUntil(() => !databases.has('notes-local-2'));
+  expect(databases.names()).toEqual(['notes-local-1']);
+});
+
 test('a move is over only when this node has applied what the leader of its region has acknowledged', async () => {
   const databases = await openTestDatabases();
   const [strategy, incarnation] = ['multi-leader', 'a'.repeat(16)] as const;

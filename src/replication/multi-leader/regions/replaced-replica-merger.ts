@@ -12,6 +12,7 @@ import type { Logger } from '../../../core/runtime/logger.ts';
 import type { Clock } from '../../../core/runtime/ports.ts';
 import { createThrottledLogger } from '../../../core/runtime/throttled-logger.ts';
 import type { Databases } from '../../../storage/database/databases.ts';
+import { hasLocalDocumentsToMove } from '../../replicator/move-local-documents.ts';
 import type { ReplicationJobResult } from '../../replicator/replication-job.ts';
 import { type ReplicationRequest, replicationDefaults } from '../../replicator/replication-request.ts';
 import type { ReplicationScheduler } from '../../replicator/scheduler.ts';
@@ -39,6 +40,8 @@ export class ReplacedReplicaMerger extends BackgroundTask {
   readonly #jobs = new Map<string, string | undefined>();
   /** For each replica that has not moved, when it is tried again. */
   readonly #retryAt = new Map<string, number>();
+  /** The replicas that have only local documents, and were found without a database to move into. */
+  readonly #withLocals = new Set<string>();
 
   constructor(context: ReplacedReplicaMergerContext) {
     const { clock, onDefect } = context;
@@ -65,10 +68,11 @@ export class ReplacedReplicaMerger extends BackgroundTask {
       const finish = (work: Promise<void>) =>
         void work.finally(() => this.#jobs.delete(name)).then(() => this.wakeSoon(), onDefect);
       const into = moving.targetOf(name);
-      // The replica of a database that was deleted meanwhile stays for the operator, if it has documents.
-      if (!moving.hasOwnWrites(name) || (into === undefined && databases.get(name).place === 0)) {
+      // The replica of a database that was deleted meanwhile stays for the operator, unless it is empty.
+      const mayBeEmptyOrphan = into === undefined && databases.get(name).place === 0 && !this.#withLocals.has(name);
+      if (mayBeEmptyOrphan || !moving.hasOwnWrites(name)) {
         this.#jobs.set(name, undefined);
-        finish(databases.delete(name));
+        finish(mayBeEmptyOrphan ? this.#deleteIfEmpty(name) : databases.delete(name));
         continue;
       }
       if (into === undefined || clock.monotonic() < (this.#retryAt.get(name) ?? 0)) continue;
@@ -77,6 +81,12 @@ export class ReplacedReplicaMerger extends BackgroundTask {
       scheduler.add(request, { kind: 'request' }, (end) => finish(this.#ended(name, into, end)));
     }
     return undefined;
+  }
+
+  async #deleteIfEmpty(name: string): Promise<void> {
+    const { databases } = this.#context;
+    if (await hasLocalDocumentsToMove(databases.get(name))) this.#withLocals.add(name);
+    else await databases.delete(name);
   }
 
   /** A replication knows its target by name, and would go on into a new database that has the name. */

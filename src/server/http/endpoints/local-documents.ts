@@ -25,6 +25,7 @@ import { sendBytesResponse, sendIfNotModified, sendJsonResponse } from '../excha
 import { booleanQueryParameter } from '../input/query-parameters.ts';
 import type { DocumentOrAttachmentPath } from '../input/request-url.ts';
 import { requireLocalDocumentAccess } from '../request/access-control.ts';
+import { isOfMovingReplica } from '../request/moving-replica.ts';
 
 const noBody = new Uint8Array(0);
 const localRevisionPattern = /^0-\d{1,15}$/;
@@ -129,7 +130,8 @@ export async function authorizeAndWriteLocalDocument(
   const replaced = database.readLocal(id)?.revision;
   const body = deleted ? undefined : write.body;
   const options = { ...exchange.writeOptions, author: exchange.principal, isOfReader };
-  const revision = await database.replaceLocal({ id, named, body }, options);
+  const replaces = isOfMovingReplica(exchange) ? 'older' : 'anything';
+  const revision = await database.replaceLocal({ id, named, body, replaces }, options);
   await checkpoints?.broadcastLocal(database, id, replaced);
   return revision;
 }

@@ -110,8 +110,8 @@ export interface SingleLeaderAckReceipt {
 export interface LocalDocumentUpdate {
   readonly id: string;
   readonly base: string | undefined;
-  /** With `anything`, the write replaces whichever revision there is. By default it replaces only `base`. */
-  readonly replaces?: 'anything';
+  /** By default the write replaces only `base`. With `older` it replaces earlier revisions too, and with `anything` also later ones. */
+  readonly replaces?: 'anything' | 'older';
   /** Undefined for a deletion. */
   readonly body: Uint8Array | undefined;
 }
