@@ -12,14 +12,13 @@
  */
 
 import { createHash, randomBytes } from 'node:crypto';
+import { userNameOfResetCode } from '../../core/calls/reset-code-format.ts';
 import type { JsonObject } from '../../core/document/json/json-values.ts';
 import type { Database } from '../../storage/database/database.ts';
 import type { DocumentRevision } from '../../storage/database/model.ts';
 import { equalsInConstantTime } from './key-ring.ts';
 import { passwordHashFromFields } from './password.ts';
 import { userDocumentIdPrefix } from './user-documents.ts';
-
-const codePattern = /^((?:[\da-f]{2})+)\.[\da-f]{32}$/;
 
 /** The winning revision of a user's document. Undefined if the user is missing or deleted. */
 export async function readUserDocument(users: Database, name: string): Promise<DocumentRevision | undefined> {
@@ -42,9 +41,8 @@ export async function findUserOfResetCode(
   code: string,
   nowMs: number,
 ): Promise<{ readonly name: string; readonly user: DocumentRevision } | undefined> {
-  const [, hex] = codePattern.exec(code) ?? [];
-  if (hex === undefined) return undefined;
-  const name = Buffer.from(hex, 'hex').toString();
+  const name = userNameOfResetCode(code);
+  if (name === undefined) return undefined;
   const user = await readUserDocument(users, name);
   const record = user && users.readLocal(recordIdOf(name));
   if (user === undefined || record === undefined) return undefined;

@@ -4,6 +4,7 @@
  * afterwards tells what happened.
  */
 
+import { userNameOfResetCode } from '../../../core/calls/reset-code-format.ts';
 import { invalidCallError, RequestError, rethrowAfterWrite } from '../client-errors.ts';
 import { basicAuthorization } from '../requests/wire.ts';
 
@@ -56,9 +57,9 @@ export async function resetPassword(
   link: string,
   password: string,
 ): Promise<string> {
-  const [code, hex] = /^((?:[\da-f]{2})+)\.[\da-f]{32}$/.exec(String(link).split('#').at(-1)!.trim()) ?? [];
-  if (!hex) throw invalidCallError('This is not a code for a new password.');
-  const name = new TextDecoder().decode(Uint8Array.from(hex.match(/../g)!, (byte) => Number.parseInt(byte, 16)));
+  const code = String(link).split('#').at(-1)!.trim();
+  const name = userNameOfResetCode(code);
+  if (name === undefined) throw invalidCallError('This is not a code for a new password.');
   try {
     await transport.post('/_reset_password', authorizationWithout(transport, name), { code, password });
   } catch (error) {
