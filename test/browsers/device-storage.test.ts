@@ -44,6 +44,28 @@ describe.each(engines)('%s with a quota of 2.2 MB', (engine) => {
     expect((await remote.attachment('b', 'file'))?.size).toBe(300_000);
   });
 
+  it('sends an edit although it has no room left to record that', async () => {
+    const { name, remote, syncedTab } = await world.app(browser);
+    page = await syncedTab();
+    await world.setOffline(page, true);
+    await shown(page, 'notes.sync.state').toBe('offline');
+    await page.evaluate("device.close().then(() => notes.put({ _id: 'b', text: noise(500_000) }))");
+    await page.evaluate(`new Promise((filled) => (indexedDB.open('${name}').onsuccess = async ({ target: { result } }) => {
+      const add = (length) => new Promise((resolve) => {
+        const transaction = result.transaction('files', 'readwrite');
+        transaction.objectStore('files').put(noise(length), crypto.randomUUID());
+        transaction.oncomplete = transaction.onabort = ({ type }) => resolve(type === 'complete');
+      });
+      // After a refusal, Firefox throws at the next attempt.
+      for (const length of [200_000, 200_000, 20_000, 20_000, 1_000, 1_000]) while (await add(length).catch(() => false));
+      filled(result.close());
+    }))`);
+    await world.setOffline(page, false);
+    await page.reload();
+    await expect.poll(() => remote.get('b')).toBeDefined();
+    expect(await page.evaluate('Object.keys(localStorage)')).toContain(`${name}/offered ["ann","${name}"]`);
+  });
+
   it('says that it is full when a document of the node finds no room', async () => {
     const { remote, syncedTab } = await world.app(browser);
     page = await syncedTab();

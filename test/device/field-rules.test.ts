@@ -388,17 +388,25 @@ describe('a vote counts once', () => {
     await shows({ votes: 2 });
   });
 
-  it('when a new device is too full for its first pull, and sends it without the rules', async () => {
-    const { name, shows } = await world.board(settings, { votes: 0 });
+  it('when a new device is too full for its first pull, and then has room for the rules alone', async () => {
+    const { name, remote, shows } = await world.board(settings, { votes: 0 });
+    await remote.put({ _id: 'large', text: 'x'.repeat(100_000) });
     const ann = await world.person(name, { isNew: true });
     await ann.edit(vote);
     const { pages } = ann.storage;
+    let [room, refusals] = [0, 0];
     ann.storage.pages = (options, decide) =>
       pages(options, (found) => {
-        if (decide(found)) throw new StorageFullError();
-        return undefined;
+        const write = decide(found);
+        if (write && JSON.stringify(write).length > room && ++refusals) throw new StorageFullError();
+        return write;
       });
-    await ann.tab(undefined, () => shows({ votes: 1 }));
+    await ann.tab(undefined, async (cards) => {
+      await until(() => refusals > 3);
+      expect([cards.sync.state, cards.sync.unsent, await shownBy(remote)]).toEqual(['full', 1, { votes: 0 }]);
+      room = 50_000;
+      await shows({ votes: 1 });
+    });
     ann.storage.pages = pages;
     await ann.sync();
     await ann.edit(vote);

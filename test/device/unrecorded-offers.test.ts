@@ -1,59 +1,52 @@
 /**
  * The law: a vote counts once, whichever of a page and a worker makes it, sends it or learns of the rules, and whenever their storage is full.
- * The storage here has separate notes as IndexedDB has them. test/browsers/device-workers.test.ts has a real one.
+ * test/browsers/device-workers.test.ts has a real storage.
  */
 
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
-import { type DeviceStorage, StorageFullError } from '../../src/sdk/device/ports/storage.ts';
+import { openDevice } from '../../src/sdk/device/device.ts';
+import type { DeviceStorage } from '../../src/sdk/device/ports/storage.ts';
 import { sizeOfRun } from '../runner/cases.ts';
-import { editCard, fields, type Line, noNetwork, RuledWorld, soon, vote } from './ruled-world.ts';
+import { knownDefect } from '../support/known-defect.ts';
+import { browserContexts, browserStorages } from './browser-storages.ts';
+import { type Cards, fields, type Line, noNetwork, RuledWorld, soon, vote } from './ruled-world.ts';
 
 const world = new RuledWorld();
-const kinds = ['page', 'worker'] as const;
 
-/** A full storage takes removals, and the notes of a page. */
 async function browserOf(name: string) {
-  const shared = memoryStorage();
-  const disk = { isFull: false };
-  const pages: DeviceStorage['pages'] = (range, decide) =>
-    shared.pages(range, (found) => {
-      const write = decide(found);
-      if (disk.isFull && write?.added.length) throw new StorageFullError();
-      return write;
-    });
-  const open = (notes: DeviceStorage['notes']) =>
-    world.person(name, { isNew: true, storage: { ...shared, pages, notes, spaces: async () => [] } });
-  const [page, worker] = [await open(shared.notes), await open({ ...memoryStorage().notes, load: async () => {} })];
+  const { whileFull, ...storages } = browserStorages();
+  const open = (storage: DeviceStorage) => world.person(name, { isNew: true, storage });
+  const [page, worker] = [await open(storages.page), await open(storages.worker)];
 
   /** Runs until the device has sent what it may send. */
-  async function syncWhileFull(kind: (typeof kinds)[number]): Promise<void> {
-    let pulls = 0;
-    let isSent = false;
+  function syncWhileFull(person: typeof page, takesRemovals?: boolean): Promise<void> {
+    let [pulls, isSent] = [0, false];
     const line: Line = async (url, send) => {
       const response = await send();
       if (url.endsWith('/_sync')) pulls += 1;
       isSent ||= url.endsWith('/_bulk_docs');
       return response;
     };
-    disk.isFull = true;
-    await { page, worker }[kind].tab(line, (cards) =>
-      expect.poll(() => isSent || pulls > 1 || cards.sync.state === 'synced' || cards.sync.reason, soon).toBeTruthy(),
+    const isOver = ({ sync }: Cards) => isSent || pulls > 1 || sync.state === 'synced';
+    return whileFull(
+      () => person.tab(line, (cards) => expect.poll(() => isOver(cards), soon).toBe(true)),
+      takesRemovals,
     );
-    disk.isFull = false;
   }
-  return { page, shared, syncWhileFull, worker };
+  /** It knows only its note. */
+  const earlierPage = await open({ ...storages.page, spaces: undefined as never });
+  return { earlierPage, page, syncWhileFull, worker };
 }
 
-it.each(kinds.flatMap((sender) => kinds.map((learner) => [sender, learner] as const)))(
+it.each(browserContexts.flatMap((sender) => browserContexts.map((learner) => [sender, learner] as const)))(
   'a vote counts once that a full %s has sent, when a %s learns of the rules',
   async (sender, learner) => {
     const { name, shows } = await world.board({ strategy: 'multi-leader' }, { votes: 0 });
     const browser = await browserOf(name);
     await browser[learner].sync();
     await browser[learner].edit(vote);
-    await browser.syncWhileFull(sender);
+    await browser.syncWhileFull(browser[sender]);
     await shows({ votes: 1 });
     await world.configure(name, { fields });
     await browser[learner].sync();
@@ -61,12 +54,12 @@ it.each(kinds.flatMap((sender) => kinds.map((learner) => [sender, learner] as co
   },
 );
 
-it.each(kinds)('a %s makes the edits again that nobody has sent', async (kind) => {
+it.each(browserContexts)('a %s makes the edits again that nobody has sent', async (context) => {
   const { name, shows } = await world.board({ strategy: 'multi-leader', fields }, { votes: 0 });
   const browser = await browserOf(name);
-  await browser[kind].edit(vote);
-  const rev = await browser[kind].tab(noNetwork, async (cards) => (await cards.get('a'))?._rev);
-  await browser[kind].sync();
+  await browser[context].edit(vote);
+  const rev = await browser[context].tab(noNetwork, async (cards) => (await cards.get('a'))?._rev);
+  await browser[context].sync();
   await shows({ votes: 1 });
   const sent = await world.fetch(`/${name}/a?open_revs=["${rev}"]`, { headers: { accept: 'application/json' } });
   expect(await sent.json()).toEqual([{ missing: rev }]);
@@ -80,7 +73,7 @@ it('a vote counts once that a full device has sent before its person signs in', 
   const browser = await browserOf(name);
   await browser.page.sync();
   await browser.page.edit(vote);
-  await browser.syncWhileFull('page');
+  await browser.syncWhileFull(browser.page);
   await shows({ votes: 1 });
   await world.configure(name, { fields });
   const open: typeof openDevice = (urls, options) => openDevice(urls, { ...options, credentials } as never);
@@ -88,24 +81,40 @@ it('a vote counts once that a full device has sent before its person signs in', 
   await shows({ votes: 1 });
 });
 
+it('a vote counts once that a full page of 0.5.0 has sent, if a page opens before a worker learns of the rules', async () => {
+  async function votesAfter({ opensPage }: { readonly opensPage: boolean }) {
+    const { name, remote } = await world.board({ strategy: 'multi-leader' }, { votes: 0 });
+    const { earlierPage, page, syncWhileFull, worker } = await browserOf(name);
+    await worker.sync();
+    await earlierPage.edit(vote);
+    await syncWhileFull(earlierPage);
+    if (opensPage) await page.shown();
+    await world.configure(name, { fields });
+    await worker.sync();
+    await world.node.databases.get(name).conflictsSettled();
+    return (await remote.get('a'))?.votes;
+  }
+  expect(await votesAfter({ opensPage: true })).toBe(1);
+  const withoutPage = await votesAfter({ opensPage: false });
+  knownDefect(() => expect(withoutPage).toBe(1));
+});
+
 it('each vote counts once in random stories, also on a device that an earlier release has filled', async () => {
-  for (let seed = 0; seed < sizeOfRun(12, 300); seed += 1) {
+  for (let seed = 0; seed < sizeOfRun(20, 300); seed += 1) {
     const random = new SeededRandom(seed);
     const { name, remote } = await world.board({ strategy: 'multi-leader' }, { votes: 0 });
-    const browser = await browserOf(name);
-    const any = () => random.pick(kinds);
-    await browser[any()].sync();
-    const range = { space: `offered [null,"${name}"]`, from: 0, limit: 2, access: 'durable' } as const;
-    const isOfEarlierRelease = random.pick([true, false]);
-    let votes = 0;
-    for (const step of [0, 1, 2]) {
-      votes += 1;
-      await browser[any()].tab(noNetwork, (cards) => editCard(cards, vote));
-      if (step === 0 && isOfEarlierRelease) await browser.shared.pages(range, () => ({ added: [], removed: [0, 1] }));
-      if (random.pick([true, false])) await browser.syncWhileFull(any());
+    const { earlierPage, page, syncWhileFull, worker } = await browserOf(name);
+    const any = () => random.pick([page, worker]);
+    const first = random.pick([earlierPage, page, worker]);
+    await first.sync();
+    const voters = [first, any(), any()];
+    for (const person of voters) {
+      await person.edit(vote);
+      if (random.chance(0.5)) await syncWhileFull(person === earlierPage ? person : any(), random.chance(0.7));
     }
     await world.configure(name, { fields });
-    await browser[any()].sync();
-    expect((await remote.get('a'))?.votes, `seed ${seed}`).toBe(votes);
+    await any().sync();
+    await world.node.databases.get(name).conflictsSettled();
+    expect((await remote.get('a'))?.votes, `seed ${seed}`).toBe(voters.length);
   }
 });

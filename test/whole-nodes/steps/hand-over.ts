@@ -4,7 +4,9 @@ import type { SeededRandom } from '../../../simulation/random.ts';
 import { runPromoteLeaderCommand } from '../../../src/tools/cli/promote.ts';
 import { Operator } from '../operator.ts';
 import type { Step } from '../steps.ts';
-import { textOf, type World } from '../world.ts';
+import { isOk, textOf, type World } from '../world.ts';
+
+const realmPath = '/_node/_local/_config/chttpd/WWW-Authenticate';
 
 export const step: Step = {
   weight: 2,
@@ -38,6 +40,23 @@ async function administer(world: World, random: SeededRandom): Promise<void> {
     () => ask(`PUT ${config}/admins/${name}`, 'a long password').then(() => ask(`DELETE ${config}/admins/${name}`)),
     () => setRole('staff').then(({ rev }) => setRole('boss', rev)),
     () => ask(`PUT ${config}/cors/max_age`, String(number)),
+    () => {
+      world.endings.check.push(() => expectOneRealm(world));
+      return ask(`PUT ${realmPath}`, `Basic realm="${name}"`);
+    },
     () => ask(`PUT /${database}/_purged_infos_limit`, number),
   ])();
+}
+
+/** A setting that a node shows is in force at all nodes. */
+function expectOneRealm(world: World): Promise<unknown> {
+  return world.eventually('the cluster recovers', async () => {
+    const stored = await world.insist('admin', `GET ${realmPath}`, undefined, 404);
+    if (!isOk(stored)) return undefined;
+    for (const url of world.cluster.urls) {
+      const sent = (await world.cluster.fetch(`${url}/_all_dbs`)).headers.get('www-authenticate');
+      if (sent !== stored.json) return `${url} asks for ${sent}, but the setting is ${stored.json}`;
+    }
+    return undefined;
+  });
 }

@@ -21,6 +21,8 @@ import { type Database, isOk, type World } from '../world.ts';
 
 const law = 'an import changes only the edited cells';
 const editedValue = 7;
+/** A table has a column for each of these, all under one name. */
+const labels = ['red', 'blue'];
 
 interface EditedRow {
   readonly exported: Revision;
@@ -80,9 +82,15 @@ async function importNewDocuments(
   newIds: readonly string[],
 ): Promise<void> {
   const writes = newIds.map((_id) => documents.begin('edit', { _id }));
-  const rows = writes.map(({ id, token }) => JSON.stringify({ _id: id, imported: true, n: 3, [token]: true }));
-  const file = join(world.directory, `${newIds[0]}.jsonl`);
-  writeFileSync(file, rows.join('\n'));
+  const isTable = random.fork('format').chance(0.5);
+  const file = join(world.directory, `${newIds[0]}.${isTable ? 'csv' : 'jsonl'}`);
+  const header = ['_id', 'imported', 'n', ...labels.map(() => 'labels'), ...writes.map(({ token }) => token)];
+  const table = [
+    header,
+    ...writes.map(({ id }) => [id, true, 3, ...labels, ...writes.map((each) => each.id === id || '')]),
+  ];
+  const lines = writes.map(({ id, token }) => JSON.stringify({ _id: id, imported: true, labels, n: 3, [token]: true }));
+  writeFileSync(file, (isTable ? table : lines).join('\n'));
   await Operator.of(world).insist(runImportCommand, random, name, file);
   for (const write of writes) documents.end(write, 'acknowledged');
 }
@@ -143,7 +151,7 @@ async function importUpdate(world: World, random: SeededRandom, name: string, fi
 
 async function expectEdited(world: World, database: Database, { exported, write }: EditedRow): Promise<void> {
   const leaves = (await agreedLeaves(world, database)).filter(({ _id }) => _id === write.id);
-  const wanted = { ...exported, _rev: leaves[0]?._rev, n: editedValue, [write.token]: true };
+  const wanted = { ...exported, _rev: leaves[0]?._rev, labels, n: editedValue, [write.token]: true };
   if (!isDeepStrictEqual(leaves, [wanted]))
     throw new BrokenPromise(law, `${database.name} has ${JSON.stringify(leaves)}, not ${JSON.stringify(wanted)}`);
 }

@@ -1,15 +1,18 @@
 /**
  * Two devices run a later version of the app, which adds a field. Each votes for two items and deletes one of them. One has not heard of
- * the rules yet, and seeds its items. The other finds its items by a selector on the added field, and undoes its deletion.
+ * the rules yet, and seeds its items. It is a browser with a page and a worker, and may send its edits while it is full. The other finds its items by a selector on the added field, and undoes its deletion.
  * The old app votes too, and writes that field. All votes must count, and the written value must stay.
  */
 
-import { type DeviceDatabase, memoryStorage } from '../../../src/sdk/device/device.ts';
+import type { SeededRandom } from '../../../simulation/random.ts';
+import { type DeviceDatabase, type DeviceStorage, memoryStorage, openDevice } from '../../../src/sdk/device/device.ts';
+import { browserContexts, browserStorages } from '../../device/browser-storages.ts';
 import { drawReplication, withFields } from '../layout.ts';
 import { type Revision, tombstoneHorizonMs } from '../model/documents.ts';
 import { Operator } from '../operator.ts';
 import { deviceVisitsTo, withOwnDatabase } from '../own-database.ts';
 import type { Step } from '../steps.ts';
+import { credentialsOf, type World } from '../world.ts';
 
 const ids = ['ham', 'jam', 'rice', 'tea'];
 const upgrade = <Item extends object>(item: Item) => ({ aisle: 'none', ...item });
@@ -30,11 +33,22 @@ async function voteAndUndo(list: DeviceDatabase<object>, pause: () => Promise<vo
   await list.save(seen, {});
 }
 
+async function sendWhileFull(world: World, random: SeededRandom, name: string, storage: DeviceStorage): Promise<void> {
+  const options = { credentials: credentialsOf('admin'), fetch: world.fetchOf('admin'), storage };
+  const device = openDevice(world.cluster.balancers(random), options);
+  world.endings.close.push(() => device.close());
+  device.database<object>(name, { upgrade });
+  await world.time.wait(random.pick([5, 200, 5_000]));
+  await device.close();
+}
+
 export const step: Step = {
   weight: 1,
   async run(world, random) {
     const operator = Operator.of(world);
-    const [name, older, newer, partial] = [`app-${random.hex(4)}`, memoryStorage(), memoryStorage(), memoryStorage()];
+    const [name, older, partial] = [`app-${random.hex(4)}`, memoryStorage(), memoryStorage()];
+    const [browser, ofBrowser] = [browserStorages(), random.fork('browser')];
+    const newer = () => browser[ofBrowser.pick(browserContexts)];
     // An `async` write that a new leader has missed comes back at an unknown time.
     const { ack: _ack, ...drawn } = withFields(drawReplication(random));
     const visitOld = deviceVisitsTo(world, random, name);
@@ -58,11 +72,12 @@ export const step: Step = {
       await visitOld(older, seed);
       await expectInPart(ids);
       const beganAtMs = world.time.monotonic();
-      await visitNew(newer, voteAndDelete, false);
+      await visitNew(newer(), voteAndDelete, false);
+      if (ofBrowser.chance(0.5)) await browser.whileFull(() => sendWhileFull(world, ofBrowser, name, newer()));
       await visitPart(partial, (list) => voteAndUndo(list, pause), random.chance(0.5));
       const change = { increment: { votes: 1 }, set: { aisle: 'dairy' } };
       await visitOld(older, (list) => Promise.all(ids.map((id) => list.patch(id, change))), false);
-      const syncs = [() => visitNew(newer), () => visitOld(older), () => visitPart(partial)];
+      const syncs = [() => visitNew(newer()), () => visitOld(older), () => visitPart(partial)];
       for (const sync of random.sample(syncs, syncs.length)) await sync();
       // Leaderless replicas forget old deletions, and their counts with them.
       if (world.time.monotonic() - beganAtMs > tombstoneHorizonMs) return;

@@ -71,6 +71,8 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
   pages = new DeviceReplicaPageIndex();
   /** Whether the last write found the storage full. */
   isFull = false;
+  /** Whether a node has told of rules of fields in its last answer, even if they are not stored. Undefined before the first answer. */
+  hasFieldsAtNode: boolean | undefined;
   /** The failure of the last step, if that found the storage lost. */
   lost: StorageLostError | undefined;
   #lastChange: Promise<unknown> = Promise.resolve();

@@ -3,7 +3,7 @@
  * edits again under new rules, because a node would count them twice (core/unruled-edits.ts).
  *
  * A note says so, but pages and workers have separate notes. So they share a record too, which is written while there is room, and
- * changed by a removal, which a full storage still takes:
+ * changed by a removal. A full storage takes that, in Firefox only right after it has refused a write:
  *
  *     two pages   all offers are recorded
  *     one page    an offer is not recorded
@@ -11,21 +11,25 @@
  */
 
 import { isFrozen } from '../core/push-offers.ts';
-import type { DevicePageScanOptions, DeviceStorage } from '../ports/storage.ts';
+import { type DevicePageScanOptions, type DeviceStorage, StorageFullError } from '../ports/storage.ts';
 import type { DeviceReplica } from './device-replica.ts';
 
 const wholeRecord = [0, 1];
+const removeSecondPage = () => ({ added: [], removed: [1] });
 const keyOf = ({ space }: DeviceReplica) => `offered ${space}`;
 const isWorker = ({ options }: DeviceReplica) => Boolean(options.storage.notes.load);
 
-/** Call it before the first edit. @throws StorageFullError, and the record stays missing */
+/** Call it before the first edit. On a full storage the record stays missing. */
 export async function prepareOfferRecord(replica: DeviceReplica): Promise<void> {
   const { notes, spaces } = replica.options.storage;
-  if (!spaces || (await countPages(replica)) > 0) return;
-  // An unrecorded offer matters only while its edit could be made again.
-  if (isWorker(replica) ? !replica.pending().every(isFrozen) : notes.get(keyOf(replica))) return;
+  if (!spaces) return;
+  const [pageCount, isNoted] = [await countPages(replica), Boolean(notes.get(keyOf(replica)))];
   const added = wholeRecord.map((number) => ({ number, epoch: '', facts: { sequence: 0 }, text: '' }));
-  await transact(replica, 'relaxed', (found) => (found.length > 0 ? undefined : { added, removed: [] }));
+  // A page of 0.5.0 sets only the note.
+  if (isNoted && pageCount > 1) await writeIfTaken(replica, 'durable', removeSecondPage);
+  // A worker cannot read the note, but that matters only while an edit could be made again.
+  if (!isNoted && pageCount === 0 && (!isWorker(replica) || replica.pending().every(isFrozen)))
+    await writeIfTaken(replica, 'relaxed', (found) => (found.length > 0 ? undefined : { added, removed: [] }));
 }
 
 export async function areAllOffersRecorded(replica: DeviceReplica): Promise<boolean> {
@@ -39,9 +43,9 @@ export async function noteUnrecordedOffer(replica: DeviceReplica): Promise<boole
   const { notes, spaces } = replica.options.storage;
   if (!isWorker(replica)) notes.set(keyOf(replica), 'yes');
   if (!spaces) return true;
-  if ((await countPages(replica)) === 0) return !isWorker(replica);
-  await transact(replica, 'durable', () => ({ added: [], removed: [1] }));
-  return true;
+  const pageCount = await countPages(replica);
+  if (pageCount === 0) return !isWorker(replica);
+  return pageCount === 1 || writeIfTaken(replica, 'durable', removeSecondPage);
 }
 
 export async function forgetOfferRecord(replica: DeviceReplica): Promise<void> {
@@ -55,6 +59,17 @@ async function countPages(replica: DeviceReplica): Promise<number> {
     return undefined;
   });
   return count;
+}
+
+/** False when the storage is full. */
+async function writeIfTaken(...write: Parameters<typeof transact>): Promise<boolean> {
+  try {
+    await transact(...write);
+    return true;
+  } catch (error) {
+    if (error instanceof StorageFullError) return false;
+    throw error;
+  }
 }
 
 function transact(

@@ -142,7 +142,13 @@ async function store(
         progress.lag = line.lag;
         nodes.deltasUrl = line.deltas ? nodes.url : undefined;
         nodes.appVersionMin = line.appVersionMin ?? 0;
+        replica.hasFieldsAtNode = Boolean(line.fields);
         await replica.loadRule(line.rule);
+        // Unsent edits wait for new rules, so these are stored ahead of documents that may find no room.
+        if (line.fields && !replica.pages.facts.fields && replica.pending().length > 0) {
+          checkpoint = { position: position! };
+          if (!(await storeUpToCheckpoint())) return 'more';
+        }
       } else {
         [checkpoint, checkpointedCount] = [line, arrived.length];
         const isDue = line.end || length >= storedLength || Date.now() - storedMs >= storeIntervalMs;

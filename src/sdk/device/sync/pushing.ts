@@ -69,8 +69,7 @@ export class UnsentEditPusher {
     const { createIfNew, nodes, replica } = this.#link;
     const { url } = nodes;
     const { instance } = replica.pages.facts;
-    // Only the first pull tells whether the edits must be made again, under rules of fields. A full device cannot store it.
-    if (url === undefined || !(instance || replica.isFull)) return;
+    if (url === undefined || awaitsFieldRules(replica)) return;
     // Edits that a deleted shared database took are not for its successor.
     if (createIfNew && instance !== this.#instance) receipts.moveTo(receiver);
     this.#instance = instance;
@@ -186,6 +185,12 @@ export class UnsentEditPusher {
       this.unstored.set(answer, [...steps.keys()].map(unsentEditsFingerprint));
     if (anonymousRefusal) throw new RequestError(401, anonymousRefusal.error, anonymousRefusal.reason, 'unknown');
   }
+}
+
+/** Only a pull tells whether the edits must be made again under rules of fields. A full device can do without storing that there are none. */
+function awaitsFieldRules({ hasFieldsAtNode, isFull, pages: { facts } }: DeviceReplica): boolean {
+  if (hasFieldsAtNode) return !facts.fields;
+  return !facts.instance && !(isFull && hasFieldsAtNode === false);
 }
 
 /**
