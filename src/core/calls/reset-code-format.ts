@@ -3,5 +3,6 @@
 /** Undefined: the text is no such code. */
 export function userNameOfResetCode(code: string): string | undefined {
   const [, hex] = /^((?:[\da-f]{2})+)\.[\da-f]{32}$/.exec(code) ?? [];
-  return hex && new TextDecoder().decode(Uint8Array.from(hex.match(/../g)!, (byte) => Number.parseInt(byte, 16)));
+  const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
+  return hex && decoder.decode(Uint8Array.from(hex.match(/../g)!, (byte) => Number.parseInt(byte, 16)));
 }

@@ -1,6 +1,7 @@
 /**
  * Two devices run a later version of the app, which adds a field. Each votes for two items and deletes one of them. One has not heard of
- * the rules yet, and seeds its items. It is a browser with a page and a worker, and may send its edits while it is full. The other finds its items by a selector on the added field, and undoes its deletion.
+ * the rules yet, and seeds its items. It has a page and a worker, and may be full at its first sync.
+ * The other finds its items by a selector on the added field, and undoes its deletion.
  * The old app votes too, and writes that field. All votes must count, and the written value must stay.
  */
 
@@ -33,7 +34,7 @@ async function voteAndUndo(list: DeviceDatabase<object>, pause: () => Promise<vo
   await list.save(seen, {});
 }
 
-async function sendWhileFull(world: World, random: SeededRandom, name: string, storage: DeviceStorage): Promise<void> {
+async function trySyncing(world: World, random: SeededRandom, name: string, storage: DeviceStorage): Promise<void> {
   const options = { credentials: credentialsOf('admin'), fetch: world.fetchOf('admin'), storage };
   const device = openDevice(world.cluster.balancers(random), options);
   world.endings.close.push(() => device.close());
@@ -73,7 +74,7 @@ export const step: Step = {
       await expectInPart(ids);
       const beganAtMs = world.time.monotonic();
       await visitNew(newer(), voteAndDelete, false);
-      if (ofBrowser.chance(0.5)) await browser.whileFull(() => sendWhileFull(world, ofBrowser, name, newer()));
+      if (ofBrowser.chance(0.5)) await browser.whileFull(() => trySyncing(world, ofBrowser, name, newer()));
       await visitPart(partial, (list) => voteAndUndo(list, pause), random.chance(0.5));
       const change = { increment: { votes: 1 }, set: { aisle: 'dairy' } };
       await visitOld(older, (list) => Promise.all(ids.map((id) => list.patch(id, change))), false);
