@@ -193,14 +193,12 @@ describe.each(engines)('%s', (engine) => {
       const session = await pageOf(host)!.context().newCDPSession(pageOf(host)!);
       await session.send('Storage.overrideQuotaForOrigin', { origin, quotaSize: 1_000_000 });
       const page = await syncedTab();
-      await world.setOffline(page, true);
-      await shown(page, 'notes.sync.state').toBe('offline');
-      // A closed device stores the edit, and does not try to send it.
-      await page.evaluate("device.close().then(() => notes.update('b', () => ({ votes: 1 })))");
+      await page.evaluate('device.close()');
+      // A device that is closed before its sync stores the edit as an offline one, and does not try to send it.
+      await worker.evaluate("(start(), device.close().then(() => notes.update('b', () => ({ votes: 1 }))))");
       await session.send('Storage.overrideQuotaForOrigin', { origin, quotaSize: 1 });
       // Chromium looks at the quota again only for a write that exceeds the former one.
       expect(await page.evaluate('outcome(notes.add({ text: noise(2_000_000) }))')).toBe('StorageFullError');
-      await world.setOffline(page, false);
       await page.reload();
       await expect.poll(votes).toBe(1);
       await page.close();
