@@ -10,7 +10,7 @@ import type { DeviceStorage } from '../../src/sdk/device/ports/storage.ts';
 import { sizeOfRun } from '../runner/cases.ts';
 import { knownDefect } from '../support/known-defect.ts';
 import { browserContexts, browserStorages } from './browser-storages.ts';
-import { type Cards, fields, type Line, noNetwork, RuledWorld, soon, vote } from './ruled-world.ts';
+import { type Cards, editCard, fields, type Line, noNetwork, RuledWorld, soon, vote } from './ruled-world.ts';
 
 const world = new RuledWorld();
 
@@ -36,7 +36,7 @@ async function browserOf(name: string) {
   }
   /** It knows only its note. */
   const earlierPage = await open({ ...storages.page, spaces: undefined as never });
-  return { earlierPage, page, syncWhileFull, worker };
+  return { earlierPage, page, syncWhileFull, whileFull, worker };
 }
 
 it.each(browserContexts.flatMap((sender) => browserContexts.map((learner) => [sender, learner] as const)))(
@@ -63,6 +63,35 @@ it.each(browserContexts)('a %s makes the edits again that nobody has sent', asyn
   await shows({ votes: 1 });
   const sent = await world.fetch(`/${name}/a?open_revs=["${rev}"]`, { headers: { accept: 'application/json' } });
   expect(await sent.json()).toEqual([{ missing: rev }]);
+});
+
+it('a worker leaves to a page the edits of 0.5.0 that were made without the rules, and says so', async () => {
+  const { name, remote, shows } = await world.board({ strategy: 'multi-leader' }, { votes: 0 });
+  const { earlierPage, page, worker } = await browserOf(name);
+  await earlierPage.sync();
+  await earlierPage.edit(vote);
+  await world.configure(name, { fields });
+  await worker.tab(undefined, async (cards) => {
+    await expect.poll(() => cards.sync.reason, soon).toContain('a page');
+    await cards.put({ _id: 'b' });
+    await expect.poll(() => cards.sync.unsent, soon).toBe(1);
+  });
+  expect([await remote.get('a'), await remote.get('b')]).toMatchObject([{ votes: 0 }, { _id: 'b' }]);
+  await page.sync();
+  await shows({ votes: 1 });
+});
+
+it('a worker that was full at its start needs no page', async () => {
+  const { name, shows } = await world.board({ strategy: 'multi-leader' }, { votes: 0 });
+  const { earlierPage, whileFull, worker } = await browserOf(name);
+  await earlierPage.sync();
+  await worker.tab(noNetwork, async (cards) => {
+    await whileFull(() => cards.get('a'));
+    await editCard(cards, vote);
+  });
+  await world.configure(name, { fields });
+  await worker.sync();
+  await shows({ votes: 1 });
 });
 
 it('a vote counts once that a full device has sent before its person signs in', async () => {
@@ -113,7 +142,11 @@ it('each vote counts once in random stories, also on a device that an earlier re
       if (random.chance(0.5)) await syncWhileFull(person === earlierPage ? person : any(), random.chance(0.7));
     }
     await world.configure(name, { fields });
-    await any().sync();
+    // A worker may leave edits to a page.
+    await any().tab(undefined, (cards) =>
+      expect.poll(() => cards.sync.state === 'synced' || cards.sync.reason, soon).toBeTruthy(),
+    );
+    await page.sync();
     await world.node.databases.get(name).conflictsSettled();
     expect((await remote.get('a'))?.votes, `seed ${seed}`).toBe(voters.length);
   }

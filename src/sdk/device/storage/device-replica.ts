@@ -73,6 +73,8 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
   isFull = false;
   /** Whether a node has told of rules of fields in its last answer, even if they are not stored. Undefined before the first answer. */
   hasFieldsAtNode: boolean | undefined;
+  /** A write that found no room, and must precede the next one. */
+  beforeWrite: (() => Promise<void>) | undefined;
   /** The failure of the last step, if that found the storage lost. */
   lost: StorageLostError | undefined;
   #lastChange: Promise<unknown> = Promise.resolve();
@@ -238,6 +240,7 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
 
   async #change(decide: Decide, access: DevicePageScanOptions['access']): Promise<void> {
     if (access !== 'read') await this.loadRule();
+    if (access !== 'read' && this.beforeWrite) await this.beforeWrite();
     this.#missedTextRule = false;
     await this.#attemptUntilCurrent((pages, context) => {
       const change = decide(pages, context);

@@ -7,7 +7,8 @@
  *
  *     two pages   all offers are recorded
  *     one page    an offer is not recorded
- *     no page     only the note can tell; a worker, which cannot read it, sends nothing unrecorded and makes no edit again
+ *     no page     only the note can tell; a worker, which cannot read it, sends nothing unrecorded, and leaves to a page the
+ *                 edits that new rules concern
  */
 
 import { isFrozen } from '../core/push-offers.ts';
@@ -19,7 +20,7 @@ const removeSecondPage = () => ({ added: [], removed: [1] });
 const keyOf = ({ space }: DeviceReplica) => `offered ${space}`;
 const isWorker = ({ options }: DeviceReplica) => Boolean(options.storage.notes.load);
 
-/** Call it before the first edit. On a full storage the record stays missing. */
+/** Call it before the first edit. On a full storage, the replica tries again before each write. */
 export async function prepareOfferRecord(replica: DeviceReplica): Promise<void> {
   const { notes, spaces } = replica.options.storage;
   if (!spaces) return;
@@ -28,8 +29,15 @@ export async function prepareOfferRecord(replica: DeviceReplica): Promise<void> 
   // A page of 0.5.0 sets only the note.
   if (isNoted && pageCount > 1) await writeIfTaken(replica, 'durable', removeSecondPage);
   // A worker cannot read the note, but that matters only while an edit could be made again.
-  if (!isNoted && pageCount === 0 && (!isWorker(replica) || replica.pending().every(isFrozen)))
-    await writeIfTaken(replica, 'relaxed', (found) => (found.length > 0 ? undefined : { added, removed: [] }));
+  const isDue = !isNoted && pageCount === 0 && (!isWorker(replica) || replica.pending().every(isFrozen));
+  const add = () =>
+    writeIfTaken(replica, 'relaxed', (found) => (found.length > 0 ? undefined : { added, removed: [] }));
+  replica.beforeWrite = isDue && !(await add()) ? () => prepareOfferRecord(replica) : undefined;
+}
+
+/** Whether only a page can tell if the replica's edits may be made again. */
+export async function needsPageToRedo(replica: DeviceReplica): Promise<boolean> {
+  return isWorker(replica) && (await countPages(replica)) === 0;
 }
 
 export async function areAllOffersRecorded(replica: DeviceReplica): Promise<boolean> {

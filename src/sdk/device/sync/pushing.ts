@@ -25,7 +25,7 @@ import { RecentlyAcknowledgedPushes } from '../core/push-receipts.ts';
 import { withdrawRefusedMerges } from '../core/refused-merges.ts';
 import { StorageFullError } from '../ports/storage.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
-import { noteUnrecordedOffer } from '../storage/unrecorded-offers.ts';
+import { needsPageToRedo, noteUnrecordedOffer } from '../storage/unrecorded-offers.ts';
 import { recoverFromLostAttachments } from './lost-attachments.ts';
 import { buildPushRequestBody } from './push-body.ts';
 import type { DeviceSyncContext } from './sync-link.ts';
@@ -68,7 +68,7 @@ export class UnsentEditPusher {
     const { outbox, receipts, receiver, unstored } = this;
     const { createIfNew, nodes, replica } = this.#link;
     const { url } = nodes;
-    const { instance } = replica.pages.facts;
+    const { fields, instance } = replica.pages.facts;
     if (url === undefined || awaitsFieldRules(replica)) return;
     // Edits that a deleted shared database took are not for its successor.
     if (createIfNew && instance !== this.#instance) receipts.moveTo(receiver);
@@ -78,7 +78,8 @@ export class UnsentEditPusher {
     if (hasMoved) receipts.moveTo(receiver);
     if (unstored.size > 0) await this.#storeEarlierAnswers();
 
-    const choose = this.#entryChooser(isResumed);
+    const awaitsPage = Boolean(fields) && replica.pending().some(isUnruled) && (await needsPageToRedo(replica));
+    const choose = this.#entryChooser(isResumed, awaitsPage);
     let chosen = choose();
     const freeze = () => {
       chosen = choose().map((entries) => entries.map(freezeDraftRevisions));
@@ -98,6 +99,7 @@ export class UnsentEditPusher {
     }
     if (foreground.length > 0) await this.#deliver(url, foreground);
     else if (unstored.size > 0 || !hasMoved || drafts === 'hold_back') throw new StorageFullError();
+    else if (awaitsPage) throw new Error('Some edits wait until a page of the app opens this database.');
   }
 
   /** Stores them in their order, as far as the storage has space. */
@@ -109,13 +111,15 @@ export class UnsentEditPusher {
   }
 
   /** The function gives the entries for the foreground and for the background, from the replica as it is at each call. */
-  #entryChooser(isResumed: boolean): () => DeviceDocumentEntry[][] {
+  #entryChooser(isResumed: boolean, awaitsPage: boolean): () => DeviceDocumentEntry[][] {
     const { createIfNew, replica } = this.#link;
     const answered = new Set([...this.unstored.values()].flat());
     // Only a pull tells whether a shared database is still the one that took an edit.
     const mayResend = !(createIfNew && isResumed);
     const mayGo = (entry: DeviceDocumentEntry) =>
-      !answered.has(unsentEditsFingerprint(entry)) && (mayResend || neverAcknowledgedRevisions(entry)?.length);
+      !answered.has(unsentEditsFingerprint(entry)) &&
+      !(awaitsPage && isUnruled(entry)) &&
+      (mayResend || neverAcknowledgedRevisions(entry)?.length);
     const unblocked = (entry: DeviceDocumentEntry) => (replica.isFull ? asUnaskedCreation(entry) : entry);
     return () => this.outbox.next(replica.pending().filter(mayGo).map(unblocked), Date.now());
   }
@@ -185,6 +189,10 @@ export class UnsentEditPusher {
       this.unstored.set(answer, [...steps.keys()].map(unsentEditsFingerprint));
     if (anonymousRefusal) throw new RequestError(401, anonymousRefusal.error, anonymousRefusal.reason, 'unknown');
   }
+}
+
+function isUnruled({ versions }: DeviceDocumentEntry): boolean {
+  return versions.some(({ unoffered }) => unoffered);
 }
 
 /** Only a pull tells whether the edits must be made again under rules of fields. A full device can do without storing that there are none. */
