@@ -31,12 +31,16 @@ import { applyOwnEdit } from './own-edits.ts';
 import { withReturnedValues } from './returned-values.ts';
 import { canUpgrade, upgraded } from './upgraded-parents.ts';
 
+export function hasUnofferedEdits({ versions }: DeviceDocumentEntry): boolean {
+  return versions.some(({ unoffered }) => unoffered);
+}
+
 /** Undefined when the entry stays as it is. */
 export function redoUnruledEdits(
   entry: DeviceDocumentEntry,
   given: DeviceWriteContext,
 ): DeviceDocumentEntry | undefined {
-  if (!recordsFieldVersions(given) || !entry.versions.some(({ unoffered }) => unoffered)) return undefined;
+  if (!recordsFieldVersions(given) || !hasUnofferedEdits(entry)) return undefined;
   const graph = parseRevisionHistory(entry.history);
   const own = new Set(entry.unsent?.filter((revision) => !isDefaultRevision(revision)));
   const edits = graph.nodes.filter(({ revision }) => own.has(revision));

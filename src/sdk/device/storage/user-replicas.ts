@@ -25,10 +25,9 @@ export async function transferAnonymousEdits({ from, to }: Record<'from' | 'to',
     const content = await from.files.get(hash);
     if (content) await to.files.add('', content);
   }
-  // A node may have the edits of a replica that was too full to record that.
-  const given =
-    entries.length === 0 || (await areAllOffersRecorded(from)) ? entries : entries.map(freezeDraftRevisions);
-  if (given.length > 0)
+  if (entries.length > 0) {
+    // A node may have the edits of a replica that was too full to record that.
+    const given = (await areAllOffersRecorded(from)) ? entries : entries.map(freezeDraftRevisions);
     await to.change((pages, context) => ({
       entries: given.map((entry) => {
         const [own, other] = [pages.entry(entry.id), recordReturnedValues(entry, context)];
@@ -37,6 +36,7 @@ export async function transferAnonymousEdits({ from, to }: Record<'from' | 'to',
           : mergeDeviceDocumentEntries(own, other);
       }),
     }));
+  }
   const handed = new Set(entries);
   await clearDeviceReplica(from, (entry) => hasUnsentOrRefusedEdits(entry) && !handed.has(entry));
 }

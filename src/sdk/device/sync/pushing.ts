@@ -23,6 +23,7 @@ import {
 import { PushOutbox, unsentContentBytesOf, unsentEditsFingerprint } from '../core/push-outbox.ts';
 import { RecentlyAcknowledgedPushes } from '../core/push-receipts.ts';
 import { withdrawRefusedMerges } from '../core/refused-merges.ts';
+import { hasUnofferedEdits } from '../core/unruled-edits.ts';
 import { StorageFullError } from '../ports/storage.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
 import { needsPageToRedo, noteUnrecordedOffer } from '../storage/unrecorded-offers.ts';
@@ -78,7 +79,7 @@ export class UnsentEditPusher {
     if (hasMoved) receipts.moveTo(receiver);
     if (unstored.size > 0) await this.#storeEarlierAnswers();
 
-    const awaitsPage = Boolean(fields) && replica.pending().some(isUnruled) && (await needsPageToRedo(replica));
+    const awaitsPage = Boolean(fields) && replica.pending().some(hasUnofferedEdits) && (await needsPageToRedo(replica));
     const choose = this.#entryChooser(isResumed, awaitsPage);
     let chosen = choose();
     const freeze = () => {
@@ -118,7 +119,7 @@ export class UnsentEditPusher {
     const mayResend = !(createIfNew && isResumed);
     const mayGo = (entry: DeviceDocumentEntry) =>
       !answered.has(unsentEditsFingerprint(entry)) &&
-      !(awaitsPage && isUnruled(entry)) &&
+      !(awaitsPage && hasUnofferedEdits(entry)) &&
       (mayResend || neverAcknowledgedRevisions(entry)?.length);
     const unblocked = (entry: DeviceDocumentEntry) => (replica.isFull ? asUnaskedCreation(entry) : entry);
     return () => this.outbox.next(replica.pending().filter(mayGo).map(unblocked), Date.now());
@@ -189,10 +190,6 @@ export class UnsentEditPusher {
       this.unstored.set(answer, [...steps.keys()].map(unsentEditsFingerprint));
     if (anonymousRefusal) throw new RequestError(401, anonymousRefusal.error, anonymousRefusal.reason, 'unknown');
   }
-}
-
-function isUnruled({ versions }: DeviceDocumentEntry): boolean {
-  return versions.some(({ unoffered }) => unoffered);
 }
 
 /** Only a pull tells whether the edits must be made again under rules of fields. A full device can do without storing that there are none. */
