@@ -10,7 +10,7 @@ import {
 export const browserContexts = ['page', 'worker'] as const;
 
 export function browserStorages() {
-  const shared = memoryStorage();
+  let shared = memoryStorage();
   let refuses: ((write: DeviceStoragePageWrite) => boolean) | undefined;
   const pages: DeviceStorage['pages'] = (range, decide) =>
     shared.pages(range, (found) => {
@@ -26,5 +26,9 @@ export function browserStorages() {
     await work();
     refuses = undefined;
   }
-  return { page, whileFull, worker };
+  /** The browser deletes the replicas, which makes room. */
+  function evict(): void {
+    [shared, refuses] = [memoryStorage(), undefined];
+  }
+  return { evict, page, whileFull, worker };
 }

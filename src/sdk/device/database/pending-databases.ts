@@ -8,6 +8,7 @@ import {
 import { hasUnsentOrRefusedEdits } from '../core/document-entry.ts';
 import { DeviceReplica } from '../storage/device-replica.ts';
 import { flagDatabasePendingCreation, transactOnSharedDatabaseList } from '../storage/shared-listing.ts';
+import { prepareOfferRecord } from '../storage/unrecorded-offers.ts';
 import { transferAnonymousEdits } from '../storage/user-replicas.ts';
 import { replayJournaledDraftSaves } from './draft-save-journal.ts';
 
@@ -29,6 +30,8 @@ export async function claimAnonymousDatabase(to: DeviceReplica): Promise<void> {
   const { initialTitles, rights } = await transactOnSharedDatabaseList(from.options);
   if (!from.pending().some(hasUnsentOrRefusedEdits) && !rights[name]) return;
   await flagDatabasePendingCreation(to.options, database, initialTitles?.[name]);
+  await to.catchUp();
+  await prepareOfferRecord(to);
   await transferAnonymousEdits({ from, to });
   await transactOnSharedDatabaseList(from.options, () => ({ [name]: undefined }));
 }

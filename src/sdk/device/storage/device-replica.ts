@@ -73,8 +73,8 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
   isFull = false;
   /** Whether a node has told of rules of fields in its last answer, even if they are not stored. Undefined before the first answer. */
   hasFieldsAtNode: boolean | undefined;
-  /** A write that found no room, and must precede the next one. */
-  beforeWrite: (() => Promise<void>) | undefined;
+  /** Stores what has to precede a write, if anything. It must not change the replica. */
+  beforeWrite: (() => Promise<void> | undefined) | undefined;
   /** The failure of the last step, if that found the storage lost. */
   lost: StorageLostError | undefined;
   #lastChange: Promise<unknown> = Promise.resolve();
@@ -240,7 +240,6 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
 
   async #change(decide: Decide, access: DevicePageScanOptions['access']): Promise<void> {
     if (access !== 'read') await this.loadRule();
-    if (access !== 'read' && this.beforeWrite) await this.beforeWrite();
     this.#missedTextRule = false;
     await this.#attemptUntilCurrent((pages, context) => {
       const change = decide(pages, context);
@@ -266,6 +265,7 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
 
   /** False when there are more pages to read first. */
   async #attempt(decide: Decide, access: DevicePageScanOptions['access']): Promise<boolean> {
+    if (access !== 'read' && this.beforeWrite) await this.beforeWrite();
     const { space } = this;
     let isCurrent = false;
     let rewrite: DevicePageWriteWithEntries | undefined;

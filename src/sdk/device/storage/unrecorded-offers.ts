@@ -2,77 +2,81 @@
  * Remembers that a device has sent edits while it was too full to record that in their entries. Such a replica must not make its
  * edits again under new rules, because a node would count them twice (core/unruled-edits.ts).
  *
- * A note says so, but pages and workers have separate notes. So they share a record too, which is written while there is room, and
- * changed by a removal. A full storage takes that, in Firefox only right after it has refused a write:
+ * A note says so, but pages and workers have separate notes. So they share a record of two pages too, which is written while there is
+ * room. An unrecorded offer removes the second page. A full storage takes that, in Firefox only right after it has refused a write.
  *
- *     two pages   all offers are recorded
- *     one page    an offer is not recorded
- *     no page     only the note can tell; a worker, which cannot read it, sends nothing unrecorded, and leaves to a page the
- *                 edits that new rules concern
+ * A page of 0.5.0 sets only the note. So the first page lists the notes that the record may lack, and a missing record stands for
+ * the replica's own note. Until a page has read them, a worker cannot tell.
  */
 
 import { isFrozen } from '../core/push-offers.ts';
-import { type DevicePageScanOptions, type DeviceStorage, StorageFullError } from '../ports/storage.ts';
+import { type DevicePageScanOptions, StorageFullError } from '../ports/storage.ts';
 import type { DeviceReplica } from './device-replica.ts';
 
-const wholeRecord = [0, 1];
-const removeSecondPage = () => ({ added: [], removed: [1] });
+/** Whether the entries of a replica tell all offers of their edits. Only a worker gets `unknown`. */
+export type OfferState = 'recorded' | 'unrecorded' | 'unknown';
+
+interface OfferRecord {
+  readonly isStored: boolean;
+  readonly hasUnrecordedOffer: boolean;
+  readonly unreadNotes: readonly string[];
+}
+
+/** The browser may delete notes and record, while the memory keeps the edits. */
+const withUnrecordedOffer = new WeakSet<DeviceReplica>();
+
 const keyOf = ({ space }: DeviceReplica) => `offered ${space}`;
 const isWorker = ({ options }: DeviceReplica) => Boolean(options.storage.notes.load);
 
-/** Call it before the first edit. On a full storage, the replica tries again before each write. */
+export async function readOfferState(replica: DeviceReplica): Promise<OfferState> {
+  return stateOf(replica, await transact(replica, 'read'));
+}
+
+/** Call it before the first edit. It runs again before a write if the storage was full, or if the replica was emptied or lost since. */
 export async function prepareOfferRecord(replica: DeviceReplica): Promise<void> {
-  const { notes, spaces } = replica.options.storage;
-  if (!spaces) return;
-  const [pageCount, isNoted] = [await countPages(replica), Boolean(notes.get(keyOf(replica)))];
-  const added = wholeRecord.map((number) => ({ number, epoch: '', facts: { sequence: 0 }, text: '' }));
-  // A page of 0.5.0 sets only the note.
-  if (isNoted && pageCount > 1) await writeIfTaken(replica, 'durable', removeSecondPage);
-  // A worker cannot read the note, but that matters only while an edit could be made again.
-  const isDue = !isNoted && pageCount === 0 && (!isWorker(replica) || replica.pending().every(isFrozen));
-  const add = () =>
-    writeIfTaken(replica, 'relaxed', (found) => (found.length > 0 ? undefined : { added, removed: [] }));
-  replica.beforeWrite = isDue && !(await add()) ? () => prepareOfferRecord(replica) : undefined;
-}
-
-/** Whether only a page can tell if the replica's edits may be made again. */
-export async function needsPageToRedo(replica: DeviceReplica): Promise<boolean> {
-  return isWorker(replica) && (await countPages(replica)) === 0;
-}
-
-export async function areAllOffersRecorded(replica: DeviceReplica): Promise<boolean> {
-  const { notes, spaces } = replica.options.storage;
-  const pageCount = spaces ? await countPages(replica) : wholeRecord.length;
-  return !notes.get(keyOf(replica)) && (pageCount === 0 ? !isWorker(replica) : pageCount === wholeRecord.length);
+  const { pages } = replica;
+  const isPrepared = await changeIfRoom(replica, 'relaxed', (record) => {
+    const state = stateOf(replica, record);
+    // A note matters only while an edit could be made again. The edits for an inherited note may still be on their way.
+    if (state === 'unknown' && (record.isStored || !replica.pending().every(isFrozen))) return undefined;
+    return { hasUnrecordedOffer: state === 'unrecorded', unreadNotes: [] };
+  });
+  replica.beforeWrite = () => (isPrepared && replica.pages === pages ? undefined : prepareOfferRecord(replica));
 }
 
 /** False: some page or worker would not learn of the offer, so it must not be made. @throws StorageFullError */
 export async function noteUnrecordedOffer(replica: DeviceReplica): Promise<boolean> {
-  const { notes, spaces } = replica.options.storage;
-  if (!isWorker(replica)) notes.set(keyOf(replica), 'yes');
-  if (!spaces) return true;
-  const pageCount = await countPages(replica);
-  if (pageCount === 0) return !isWorker(replica);
-  return pageCount === 1 || writeIfTaken(replica, 'durable', removeSecondPage);
+  if (!isWorker(replica)) replica.options.storage.notes.set(keyOf(replica), 'yes');
+  const { isStored } = await transact(replica, 'read');
+  const isNoted = isStored
+    ? await changeIfRoom(replica, 'durable', () => ({ hasUnrecordedOffer: true }))
+    : !isWorker(replica);
+  if (isNoted) withUnrecordedOffer.add(replica);
+  return isNoted;
+}
+
+/** Call it before a replica gets the edits of another one whose state is `unknown`. */
+export async function inheritUnreadNotes({ from, to }: Record<'from' | 'to', DeviceReplica>): Promise<void> {
+  const inherited = (await transact(from, 'read')).unreadNotes;
+  await transact(to, 'durable', ({ unreadNotes }) => ({ unreadNotes: [...new Set([...unreadNotes, ...inherited])] }));
 }
 
 export async function forgetOfferRecord(replica: DeviceReplica): Promise<void> {
-  if (replica.options.storage.spaces) await transact(replica, 'durable', () => ({ added: [], removed: wholeRecord }));
+  const { storage } = replica.options;
+  if (storage.spaces) await storage.pages(rangeOf(replica, 'durable'), () => ({ added: [], removed: [0, 1] }));
 }
 
-async function countPages(replica: DeviceReplica): Promise<number> {
-  let count = 0;
-  await transact(replica, 'read', ({ length }) => {
-    count = length;
-    return undefined;
-  });
-  return count;
+function stateOf(replica: DeviceReplica, { hasUnrecordedOffer, unreadNotes }: OfferRecord): OfferState {
+  const { notes } = replica.options.storage;
+  const isNoted = [keyOf(replica), ...unreadNotes].some((key) => notes.get(key));
+  if (hasUnrecordedOffer || isNoted || withUnrecordedOffer.has(replica)) return 'unrecorded';
+  return isWorker(replica) && unreadNotes.length > 0 ? 'unknown' : 'recorded';
 }
 
 /** False when the storage is full. */
-async function writeIfTaken(...write: Parameters<typeof transact>): Promise<boolean> {
+async function changeIfRoom(...change: Parameters<typeof transact>): Promise<boolean> {
   try {
-    await transact(...write);
+    await transact(...change);
     return true;
   } catch (error) {
     if (error instanceof StorageFullError) return false;
@@ -80,10 +84,34 @@ async function writeIfTaken(...write: Parameters<typeof transact>): Promise<bool
   }
 }
 
-function transact(
+function rangeOf(replica: DeviceReplica, access: DevicePageScanOptions['access']): DevicePageScanOptions {
+  return { space: keyOf(replica), from: 0, limit: 2, access };
+}
+
+/** Gives the record as it was. Only a storage with `spaces` is shared with workers, so another one keeps no record. */
+async function transact(
   replica: DeviceReplica,
   access: DevicePageScanOptions['access'],
-  decide: Parameters<DeviceStorage['pages']>[1],
-): Promise<void> {
-  return replica.options.storage.pages({ space: keyOf(replica), from: 0, limit: wholeRecord.length, access }, decide);
+  decide?: (record: OfferRecord) => Partial<Omit<OfferRecord, 'isStored'>> | undefined,
+): Promise<OfferRecord> {
+  const { storage } = replica.options;
+  let record: OfferRecord = { isStored: false, hasUnrecordedOffer: false, unreadNotes: [keyOf(replica)] };
+  if (!storage.spaces) return record;
+  await storage.pages(rangeOf(replica, access), (found) => {
+    const stored = new Map(found.map(({ number, text }) => [number, text]));
+    if (stored.has(0))
+      record = { isStored: true, hasUnrecordedOffer: !stored.has(1), unreadNotes: JSON.parse(stored.get(0) || '[]') };
+    const change = decide?.(record);
+    if (!change) return undefined;
+    const { hasUnrecordedOffer, unreadNotes } = { ...record, ...change };
+    const list = unreadNotes.length > 0 ? JSON.stringify(unreadNotes) : '';
+    const texts = hasUnrecordedOffer ? [list] : [list, ''];
+    // A full storage refuses any added page, so the equal ones stay.
+    const added = texts
+      .map((text, number) => ({ number, epoch: '', facts: { sequence: 0 }, text }))
+      .filter(({ number, text }) => stored.get(number) !== text);
+    const removed = found.filter(({ number, text }) => texts[number] !== text).map(({ number }) => number);
+    return added.length + removed.length > 0 ? { added, removed } : undefined;
+  });
+  return record;
 }

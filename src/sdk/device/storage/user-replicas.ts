@@ -7,7 +7,7 @@ import { freezeDraftRevisions } from '../core/push-offers.ts';
 import { recordReturnedValues } from '../core/returned-values.ts';
 import { attachmentHashesOf } from './attachment-store.ts';
 import type { DeviceReplica } from './device-replica.ts';
-import { areAllOffersRecorded } from './unrecorded-offers.ts';
+import { inheritUnreadNotes, readOfferState } from './unrecorded-offers.ts';
 
 /** Removes all documents and files of which the nodes have a copy. */
 export async function clearDeviceReplica(replica: DeviceReplica, isKept = hasUnsentOrRefusedEdits): Promise<void> {
@@ -26,8 +26,10 @@ export async function transferAnonymousEdits({ from, to }: Record<'from' | 'to',
     if (content) await to.files.add('', content);
   }
   if (entries.length > 0) {
+    const offers = await readOfferState(from);
+    if (offers === 'unknown') await inheritUnreadNotes({ from, to });
     // A node may have the edits of a replica that was too full to record that.
-    const given = (await areAllOffersRecorded(from)) ? entries : entries.map(freezeDraftRevisions);
+    const given = offers === 'unrecorded' ? entries.map(freezeDraftRevisions) : entries;
     await to.change((pages, context) => ({
       entries: given.map((entry) => {
         const [own, other] = [pages.entry(entry.id), recordReturnedValues(entry, context)];

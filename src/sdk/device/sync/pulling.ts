@@ -4,10 +4,11 @@ import type { SyncCheckpointLine, SyncedDocument, SyncResponseFirstLine } from '
 import { hasHttpStatus } from '../../client/client-errors.ts';
 import { readResponseLines } from '../../client/requests/response-lines.ts';
 import { databaseCreationBody } from '../../client/strategies/database-creation-body.ts';
-import { awaitsAnswerById } from '../core/document-entry.ts';
+import { awaitsAnswerById, recordsFieldVersions } from '../core/document-entry.ts';
 import type { DeviceSyncMetadata } from '../core/pages.ts';
 import { fieldRulesFromPull, replicaChangeFromPull } from '../core/pulled-batch.ts';
-import { areAllOffersRecorded } from '../storage/unrecorded-offers.ts';
+import { hasUnofferedEdits } from '../core/unruled-edits.ts';
+import { readOfferState } from '../storage/unrecorded-offers.ts';
 import type { BatchReceiver } from './batch-receiver.ts';
 import type { DeviceSyncContext } from './sync-link.ts';
 
@@ -112,13 +113,16 @@ async function store(
     let fits = false;
     opening = { ...opening!, anew: false, rewound: false, doubted: false };
     [checkpoint, asked, length] = [undefined, asked - checkpointedCount, 0];
-    const mayRedo = await areAllOffersRecorded(replica);
+    const offers = recordsFieldVersions(replica.writeContext(pulled)) && (await readOfferState(replica));
     await replica.change((pages) => {
+      // Once such an edit has met the node's documents, it cannot be made again, and may lose counts.
+      if (offers === 'unknown' && pulled.fields && replica.pending().some(hasUnofferedEdits))
+        throw new Error('The sync waits until a page of the app has opened this database once.');
       fits = pages.facts.position === position && !signal.aborted;
       return fits
         ? replicaChangeFromPull(
             pages,
-            { ...pulled, isShared: Boolean(createIfNew), mayRedo, selectors },
+            { ...pulled, isShared: Boolean(createIfNew), mayRedo: offers === 'recorded', selectors },
             replica.writeContext(pulled),
           )
         : undefined;

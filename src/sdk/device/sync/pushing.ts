@@ -26,7 +26,7 @@ import { withdrawRefusedMerges } from '../core/refused-merges.ts';
 import { hasUnofferedEdits } from '../core/unruled-edits.ts';
 import { StorageFullError } from '../ports/storage.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
-import { needsPageToRedo, noteUnrecordedOffer } from '../storage/unrecorded-offers.ts';
+import { noteUnrecordedOffer } from '../storage/unrecorded-offers.ts';
 import { recoverFromLostAttachments } from './lost-attachments.ts';
 import { buildPushRequestBody } from './push-body.ts';
 import type { DeviceSyncContext } from './sync-link.ts';
@@ -69,7 +69,7 @@ export class UnsentEditPusher {
     const { outbox, receipts, receiver, unstored } = this;
     const { createIfNew, nodes, replica } = this.#link;
     const { url } = nodes;
-    const { fields, instance } = replica.pages.facts;
+    const { instance } = replica.pages.facts;
     if (url === undefined || awaitsFieldRules(replica)) return;
     // Edits that a deleted shared database took are not for its successor.
     if (createIfNew && instance !== this.#instance) receipts.moveTo(receiver);
@@ -79,8 +79,7 @@ export class UnsentEditPusher {
     if (hasMoved) receipts.moveTo(receiver);
     if (unstored.size > 0) await this.#storeEarlierAnswers();
 
-    const awaitsPage = Boolean(fields) && replica.pending().some(hasUnofferedEdits) && (await needsPageToRedo(replica));
-    const choose = this.#entryChooser(isResumed, awaitsPage);
+    const choose = this.#entryChooser(isResumed);
     let chosen = choose();
     const freeze = () => {
       chosen = choose().map((entries) => entries.map(freezeDraftRevisions));
@@ -100,7 +99,6 @@ export class UnsentEditPusher {
     }
     if (foreground.length > 0) await this.#deliver(url, foreground);
     else if (unstored.size > 0 || !hasMoved || drafts === 'hold_back') throw new StorageFullError();
-    else if (awaitsPage) throw new Error('Some edits wait until a page of the app opens this database.');
   }
 
   /** Stores them in their order, as far as the storage has space. */
@@ -112,14 +110,16 @@ export class UnsentEditPusher {
   }
 
   /** The function gives the entries for the foreground and for the background, from the replica as it is at each call. */
-  #entryChooser(isResumed: boolean, awaitsPage: boolean): () => DeviceDocumentEntry[][] {
+  #entryChooser(isResumed: boolean): () => DeviceDocumentEntry[][] {
     const { createIfNew, replica } = this.#link;
     const answered = new Set([...this.unstored.values()].flat());
     // Only a pull tells whether a shared database is still the one that took an edit.
     const mayResend = !(createIfNew && isResumed);
+    // Only a pull makes the edits again that lack the rules, such as those that a sign-in has brought.
+    const awaitsRedo = isResumed && Boolean(replica.pages.facts.fields);
     const mayGo = (entry: DeviceDocumentEntry) =>
       !answered.has(unsentEditsFingerprint(entry)) &&
-      !(awaitsPage && hasUnofferedEdits(entry)) &&
+      !(awaitsRedo && hasUnofferedEdits(entry)) &&
       (mayResend || neverAcknowledgedRevisions(entry)?.length);
     const unblocked = (entry: DeviceDocumentEntry) => (replica.isFull ? asUnaskedCreation(entry) : entry);
     return () => this.outbox.next(replica.pending().filter(mayGo).map(unblocked), Date.now());
