@@ -40,6 +40,13 @@ test('the version that was written more often stays, and a second move brings no
   expect(await move()).toEqual({ '_local/b': { of: 'into' } });
 });
 
+test('of two versions that were written equally often, the one with the greater text stays', async () => {
+  const { from, move, replica } = await openMove();
+  await Promise.all([write(from, 'a', { n: 2 }), write(replica, 'a', { n: 1 })]);
+  await Promise.all([write(from, 'b', { n: 1 }), write(replica, 'b', { n: 2 })]);
+  expect(await move()).toEqual({ '_local/a': { n: 2 }, '_local/b': { n: 2 } });
+});
+
 test('a checkpoint stays behind, and is no reason to keep a replica', async () => {
   const { from, move } = await openMove();
   await write(from, 'checkpoint', { session_id: 'one', source_last_seq: '7' });

@@ -5,7 +5,6 @@
  * Of two versions the database keeps the one that was written more often. Checkpoints are true only of their replica, and stay behind.
  */
 
-import { TercetError } from '../../core/errors/errors.ts';
 import { forEachConcurrently } from '../../core/runtime/bounded-concurrency.ts';
 import { isReplicationCheckpoint } from '../../storage/database/backup/backed-up-locals.ts';
 import type { Database } from '../../storage/database/database.ts';
@@ -17,6 +16,7 @@ import {
 } from '../../storage/database/local-documents.ts';
 import { ReplicatorHttpClient } from './http-client.ts';
 import type { MoveTarget } from './move-purges.ts';
+import { takeLocalDocumentIfNewer } from './take-local-document.ts';
 
 export async function hasLocalDocumentsToMove(replica: Database): Promise<boolean> {
   for await (const documents of localDocumentsToMove(replica)) if (documents.length > 0) return true;
@@ -28,7 +28,7 @@ export async function moveLocalDocuments(from: Database, target: MoveTarget, sig
   try {
     for await (const documents of localDocumentsToMove(from))
       await forEachConcurrently(documents, target.connectionsMax, async (local) => {
-        await (client ? putIfNewer(client, local, signal) : writeIfNewer(target.replica, local));
+        await (client ? putIfNewer(client, local, signal) : takeLocalDocumentIfNewer(target.replica, local));
         // The move may run again, and must not bring back a document that somebody has deleted meanwhile.
         await from.deleteLocal(local.id, local.revision);
       });
@@ -43,14 +43,6 @@ async function* localDocumentsToMove(replica: Database): AsyncIterable<readonly 
     yield documents.filter(({ body }) => !isReplicationCheckpoint(body));
 }
 
-async function writeIfNewer(replica: Database, { body, id, revision }: LocalDocument): Promise<void> {
-  try {
-    await replica.replaceLocal({ id, named: previousLocalDocumentRevision(revision), body, replaces: 'older' });
-  } catch (error) {
-    if (!(error instanceof TercetError && error.code === 'conflict')) throw error;
-  }
-}
-
 async function putIfNewer(client: ReplicatorHttpClient, local: LocalDocument, signal: AbortSignal): Promise<void> {
   const { body, id, revision } = local;
   const path = `/_local/${encodeURIComponent(id.slice('_local/'.length))}`;
@@ -58,8 +50,8 @@ async function putIfNewer(client: ReplicatorHttpClient, local: LocalDocument, si
   const present = await client.json({ method: 'GET', path, signal });
   if (present.status !== 404) {
     client.requireSuccess(present, 'Reading a local document');
-    // With the same body on both sides only the revisions are compared, and a tie keeps the present document.
-    if (!isNewerLocalDocument(local, { ...local, revision: (present.body as { _rev: string })._rev })) return;
+    // With the same body on both sides only the revisions are compared. The leader decides a tie.
+    if (isNewerLocalDocument({ ...local, revision: (present.body as { _rev: string })._rev }, local)) return;
   }
   const withRevision = `${path}?rev=${previousLocalDocumentRevision(revision)}`;
   const written = await client.json({ method: 'PUT', path: withRevision, body: Buffer.from(body), signal });

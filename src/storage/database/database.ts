@@ -428,7 +428,7 @@ export class Database {
   /**
    * Writes a local document, or deletes it when there is no body, whatever the current revision is. The new revision is
    * later than the current one and than `named`.
-   * @throws TercetError `not_found` when there is nothing to delete; `conflict` when it `replaces` only an older one, and finds a later one than `named`
+   * @throws TercetError `not_found` when there is nothing to delete; `conflict` when it `replaces` only an older version, and the present one is not older
    */
   replaceLocal(
     {

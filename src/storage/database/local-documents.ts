@@ -60,7 +60,8 @@ export function applyLocalDocumentUpdate(
   if (write.body === undefined && current === undefined) throw failure('not_found', 'missing');
   const [before = 0, known = 0] = [current?.revision, write.base].map((one) => (one === undefined ? 0 : countOf(one)));
   if (write.replaces === undefined && current?.revision !== write.base) throw failure('conflict');
-  if (write.replaces === 'older' && before > known) throw failure('conflict');
+  if (write.replaces === 'older' && !isNewerLocalDocument({ ...write, revision: `0-${known + 1}` }, current))
+    throw failure('conflict');
   recordChangeForBackups(batch, context, write);
   if (write.body === undefined) {
     batch.add({ kind: 'delete', key });

@@ -100,6 +100,24 @@ describe('the base of a switch', () => {
     );
   });
 
+  it('keeps the later of two local documents that arrive at once', async () => {
+    const { base, close, ends, gathering, others } = await gatheringOf('multi-leader');
+    const ids = Array.from({ length: 20 }, (_, at) => `_local/${at}`);
+    for (const [node, other] of others.entries())
+      for (const [at, id] of ids.entries()) {
+        const isLater = at % 2 === node;
+        await other.replaceLocal({
+          id,
+          named: isLater ? '0-9' : '0-1',
+          body: Buffer.from(JSON.stringify({ isLater })),
+        });
+      }
+    while (!(await gathering.through(ends())));
+    close();
+    const bodies = ids.map((id) => Buffer.from(base.readLocal(id)!.body).toString());
+    expect(bodies).toEqual(ids.map(() => '{"isLater":true}'));
+  });
+
   it('does not say that it has an end which the feed lacks', async () => {
     const { close, ends, gathering } = await gatheringOf('multi-leader');
     expect(await gathering.through(ends().map((end) => ({ ...end, place: end.place + 1 })))).toBe(false);

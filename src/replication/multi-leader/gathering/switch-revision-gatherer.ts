@@ -17,12 +17,7 @@ import { forEachConcurrently } from '../../../core/runtime/bounded-concurrency.t
 import { Poller } from '../../../core/runtime/poller.ts';
 import type { Clock } from '../../../core/runtime/ports.ts';
 import type { Database } from '../../../storage/database/database.ts';
-import {
-  decodeLocalDocument,
-  isNewerLocalDocument,
-  previousLocalDocumentRevision,
-} from '../../../storage/database/local-documents.ts';
-import { readUnlessDamaged } from '../../../storage/store/damaged-values.ts';
+import { decodeLocalDocument } from '../../../storage/database/local-documents.ts';
 import { documentIdOfKey } from '../../../storage/store/keys.ts';
 import type { ReplicaCopyStreamRecord } from '../../log/state-transfer/replica-stream-codec.ts';
 import {
@@ -30,6 +25,7 @@ import {
   type ReplicaCopyStreamClientContext,
 } from '../../log/state-transfer/replica-stream-reader.ts';
 import type { RevisionSkippedByReplication } from '../../replicator/replication-endpoint.ts';
+import { takeLocalDocumentIfNewer } from '../../replicator/take-local-document.ts';
 import type { ChangesFeedSource, StrategySwitchRevisionGatherer } from '../../services/switching.ts';
 import type { SourceFeedCursor } from '../core/stream-model.ts';
 import { MultiLeaderStreamClient } from '../stream/stream-client.ts';
@@ -193,11 +189,6 @@ function isInQuarantine({ leaderless }: Database, { id, revision }: RevisionSkip
 /** Of two versions the base keeps the one that was written more often, as nodes do for a client that changes between them. */
 async function takeLocal(replica: Database, { suffix, value }: ReplicaCopyStreamRecord): Promise<void> {
   if (value === undefined) return;
-  const { body, id, revision } = decodeLocalDocument(
-    documentIdOfKey(replica.batchContext.keys.ofSuffix(suffix)),
-    value,
-  );
-  const here = readUnlessDamaged(() => replica.readLocal(id));
-  if (isNewerLocalDocument({ id, revision, body }, here))
-    await replica.replaceLocal({ id, named: previousLocalDocumentRevision(revision), body }, { isGathered: true });
+  const id = documentIdOfKey(replica.batchContext.keys.ofSuffix(suffix));
+  await takeLocalDocumentIfNewer(replica, decodeLocalDocument(id, value), { isGathered: true });
 }

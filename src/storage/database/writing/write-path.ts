@@ -110,7 +110,7 @@ export interface SingleLeaderAckReceipt {
 export interface LocalDocumentUpdate {
   readonly id: string;
   readonly base: string | undefined;
-  /** By default the write replaces only `base`. With `older` it replaces earlier revisions too, and with `anything` also later ones. */
+  /** By default the write replaces only `base`. With `older` it replaces each version that is older than its own, and with `anything` all. */
   readonly replaces?: 'anything' | 'older';
   /** Undefined for a deletion. */
   readonly body: Uint8Array | undefined;
