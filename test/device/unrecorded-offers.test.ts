@@ -206,30 +206,51 @@ it('a worker needs no page after the browser has deleted its storage', async () 
   await shows({ votes: 2 });
 });
 
-it('a vote counts once that a full worker has sent before the browser deletes its storage', async () => {
-  const { name, shows } = await world.board({ strategy: 'multi-leader' }, { votes: 0 });
-  const { evict, whileFull, worker } = await browserOf(name);
+it.each(['forget', 'evict'])('a worker needs no page after its empty replica has met %s', async (event) => {
+  const { name, shows } = await world.emptyBoard({ strategy: 'multi-leader', fields });
+  const { evict, worker } = await browserOf(name);
+  await worker.tab(noNetwork, async (cards) => {
+    await cards.get('a');
+    if (event === 'evict') evict();
+    else await worker.tab(noNetwork, (other) => other.forget());
+    await editCard(cards, vote);
+  });
   await worker.sync();
-  await worker.edit(vote);
-  let hasSent = false;
-  const losesTheAnswer: Line = async (url, send) => {
-    if (hasSent) return noNetwork(url, send);
-    hasSent = url.endsWith('/_bulk_docs');
-    const response = await send();
-    return hasSent ? noNetwork(url, send) : response;
-  };
-  await whileFull(() =>
-    worker.tab(losesTheAnswer, async (cards) => {
-      await shows({ votes: 1 });
-      evict();
-      await cards.put({ _id: 'b' });
-    }),
-  );
-  await world.configure(name, { fields });
-  await worker.sync();
-  await world.node.databases.get(name).conflictsSettled();
   await shows({ votes: 1 });
 });
+
+it.each(['sender', 'next worker'])(
+  'a vote that a full worker has sent counts once if the %s rescues it',
+  async (rescuer) => {
+    const { name, shows } = await world.board({ strategy: 'multi-leader' }, { votes: 0 });
+    const { evict, whileFull, worker } = await browserOf(name);
+    await worker.sync();
+    await worker.edit(vote);
+    let hasSent = false;
+    const losesTheAnswer: Line = async (url, send) => {
+      if (hasSent) return noNetwork(url, send);
+      hasSent = url.endsWith('/_bulk_docs');
+      const response = await send();
+      return hasSent ? noNetwork(url, send) : response;
+    };
+    async function rescue(cards: Cards): Promise<void> {
+      await cards.get('a');
+      evict();
+      await cards.put({ _id: 'b' });
+    }
+    await whileFull(() =>
+      worker.tab(losesTheAnswer, async (cards) => {
+        await shows({ votes: 1 });
+        if (rescuer === 'sender') await rescue(cards);
+      }),
+    );
+    if (rescuer === 'next worker') await worker.tab(noNetwork, rescue);
+    await world.configure(name, { fields });
+    await worker.sync();
+    await world.node.databases.get(name).conflictsSettled();
+    await shows({ votes: 1 });
+  },
+);
 
 it('a vote counts once that a full page of 0.5.0 has sent, if a page opens before a worker learns of the rules', async () => {
   async function votesAfter({ opensPage }: { readonly opensPage: boolean }) {

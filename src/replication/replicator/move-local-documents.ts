@@ -50,8 +50,8 @@ async function putIfNewer(client: ReplicatorHttpClient, local: LocalDocument, si
   const present = await client.json({ method: 'GET', path, signal });
   if (present.status !== 404) {
     client.requireSuccess(present, 'Reading a local document');
-    // With the same body on both sides only the revisions are compared. The leader decides a tie.
-    if (isNewerLocalDocument({ ...local, revision: (present.body as { _rev: string })._rev }, local)) return;
+    // With the same body on both sides only the revisions are compared, and a tie keeps the present document.
+    if (!isNewerLocalDocument(local, { ...local, revision: (present.body as { _rev: string })._rev })) return;
   }
   const withRevision = `${path}?rev=${previousLocalDocumentRevision(revision)}`;
   const written = await client.json({ method: 'PUT', path: withRevision, body: Buffer.from(body), signal });

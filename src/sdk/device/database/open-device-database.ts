@@ -22,7 +22,7 @@ import type { DatabaseOptions, DeviceOptions, Draft, Refused, SyncStatus } from 
 import { StorageFullError } from '../ports/storage.ts';
 import { DeviceReplica, type DeviceReplicaOptions } from '../storage/device-replica.ts';
 import { noteOpenedDatabase } from '../storage/stored-databases.ts';
-import { forgetOfferRecord, prepareOfferRecord } from '../storage/unrecorded-offers.ts';
+import { prepareOfferRecord, resetOfferRecord } from '../storage/unrecorded-offers.ts';
 import { clearDeviceReplica, transferAnonymousEdits } from '../storage/user-replicas.ts';
 import type { DeviceHttpClient } from '../sync/device-http-client.ts';
 import type { DeviceSyncContext } from '../sync/sync-link.ts';
@@ -212,7 +212,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     // A later write would bring its document back. Loading writes too, when it takes up edits.
     await Promise.allSettled([this.#loading, ...this.flush()]);
     await clearDeviceReplica(replica, () => false);
-    await forgetOfferRecord(replica);
+    await resetOfferRecord(replica);
     for (const key of [...notes.keys()]) if (key.includes(replica.space)) notes.set(key, undefined);
   }
 

@@ -73,6 +73,8 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
   isFull = false;
   /** Whether a node has told of rules of fields in its last answer, even if they are not stored. Undefined before the first answer. */
   hasFieldsAtNode: boolean | undefined;
+  /** Whether a pull has had the chance to make the edits again that lack the stored rules. */
+  hasAppliedRules = false;
   /** Stores what has to precede a write, if anything. It must not change the replica. */
   beforeWrite: (() => Promise<void> | undefined) | undefined;
   /** The failure of the last step, if that found the storage lost. */

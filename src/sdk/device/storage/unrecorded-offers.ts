@@ -32,16 +32,19 @@ export async function readOfferState(replica: DeviceReplica): Promise<OfferState
   return stateOf(replica, await transact(replica, 'read'));
 }
 
-/** Call it before the first edit. It runs again before a write if the storage was full, or if the replica was emptied or lost since. */
+/** Call it before the first edit. It runs again before each write until it has found room, and while the replica has no page. */
 export async function prepareOfferRecord(replica: DeviceReplica): Promise<void> {
-  const { pages } = replica;
-  const isPrepared = await changeIfRoom(replica, 'relaxed', (record) => {
+  const again = () => prepareOfferRecord(replica);
+  replica.beforeWrite = again;
+  let needsPage = false;
+  const hadRoom = await changeIfRoom(replica, 'relaxed', (record) => {
     const state = stateOf(replica, record);
     // A note matters only while an edit could be made again. The edits for an inherited note may still be on their way.
-    if (state === 'unknown' && (record.isStored || !replica.pending().every(isFrozen))) return undefined;
-    return { hasUnrecordedOffer: state === 'unrecorded', unreadNotes: [] };
+    needsPage = state === 'unknown' && (record.isStored || !replica.pending().every(isFrozen));
+    return needsPage ? undefined : { hasUnrecordedOffer: state === 'unrecorded', unreadNotes: [] };
   });
-  replica.beforeWrite = () => (isPrepared && replica.pages === pages ? undefined : prepareOfferRecord(replica));
+  // A replica without a page may be one whose storage the browser has deleted, and the record with it.
+  if (hadRoom) replica.beforeWrite = needsPage ? undefined : () => (replica.pages.last ? undefined : again());
 }
 
 /** False: some page or worker would not learn of the offer, so it must not be made. @throws StorageFullError */
@@ -61,15 +64,16 @@ export async function inheritUnreadNotes({ from, to }: Record<'from' | 'to', Dev
   await transact(to, 'durable', ({ unreadNotes }) => ({ unreadNotes: [...new Set([...unreadNotes, ...inherited])] }));
 }
 
-export async function forgetOfferRecord(replica: DeviceReplica): Promise<void> {
-  const { storage } = replica.options;
-  if (storage.spaces) await storage.pages(rangeOf(replica, 'durable'), () => ({ added: [], removed: [0, 1] }));
+/** For a replica without edits. The record stays, because a worker may still have the replica open. */
+export async function resetOfferRecord(replica: DeviceReplica): Promise<void> {
+  await changeIfRoom(replica, 'durable', () => ({ hasUnrecordedOffer: false, unreadNotes: [] }));
 }
 
 function stateOf(replica: DeviceReplica, { hasUnrecordedOffer, unreadNotes }: OfferRecord): OfferState {
   const { notes } = replica.options.storage;
   const isNoted = [keyOf(replica), ...unreadNotes].some((key) => notes.get(key));
-  if (hasUnrecordedOffer || isNoted || withUnrecordedOffer.has(replica)) return 'unrecorded';
+  if (hasUnrecordedOffer || isNoted) withUnrecordedOffer.add(replica);
+  if (withUnrecordedOffer.has(replica)) return 'unrecorded';
   return isWorker(replica) && unreadNotes.length > 0 ? 'unknown' : 'recorded';
 }
 
@@ -84,10 +88,6 @@ async function changeIfRoom(...change: Parameters<typeof transact>): Promise<boo
   }
 }
 
-function rangeOf(replica: DeviceReplica, access: DevicePageScanOptions['access']): DevicePageScanOptions {
-  return { space: keyOf(replica), from: 0, limit: 2, access };
-}
-
 /** Gives the record as it was. Only a storage with `spaces` is shared with workers, so another one keeps no record. */
 async function transact(
   replica: DeviceReplica,
@@ -97,7 +97,7 @@ async function transact(
   const { storage } = replica.options;
   let record: OfferRecord = { isStored: false, hasUnrecordedOffer: false, unreadNotes: [keyOf(replica)] };
   if (!storage.spaces) return record;
-  await storage.pages(rangeOf(replica, access), (found) => {
+  await storage.pages({ space: keyOf(replica), from: 0, limit: 2, access }, (found) => {
     const stored = new Map(found.map(({ number, text }) => [number, text]));
     if (stored.has(0))
       record = { isStored: true, hasUnrecordedOffer: !stored.has(1), unreadNotes: JSON.parse(stored.get(0) || '[]') };

@@ -5,6 +5,7 @@ import { blindCut, hasUnsentOrRefusedEdits } from '../core/document-entry.ts';
 import { mergeDeviceDocumentEntries } from '../core/pulled-documents.ts';
 import { freezeDraftRevisions } from '../core/push-offers.ts';
 import { recordReturnedValues } from '../core/returned-values.ts';
+import { hasUnofferedEdits } from '../core/unruled-edits.ts';
 import { attachmentHashesOf } from './attachment-store.ts';
 import type { DeviceReplica } from './device-replica.ts';
 import { inheritUnreadNotes, readOfferState } from './unrecorded-offers.ts';
@@ -27,7 +28,7 @@ export async function transferAnonymousEdits({ from, to }: Record<'from' | 'to',
   }
   if (entries.length > 0) {
     const offers = await readOfferState(from);
-    if (offers === 'unknown') await inheritUnreadNotes({ from, to });
+    if (offers === 'unknown' && entries.some(hasUnofferedEdits)) await inheritUnreadNotes({ from, to });
     // A node may have the edits of a replica that was too full to record that.
     const given = offers === 'unrecorded' ? entries.map(freezeDraftRevisions) : entries;
     await to.change((pages, context) => ({

@@ -148,11 +148,13 @@ async function store(
         nodes.appVersionMin = line.appVersionMin ?? 0;
         replica.hasFieldsAtNode = Boolean(line.fields);
         await replica.loadRule(line.rule);
-        // Unsent edits wait for new rules, so these are stored ahead of documents that may find no room.
-        if (line.fields && !replica.pages.facts.fields && replica.pending().length > 0) {
+        // Unsent edits wait for the rules, so these are applied ahead of documents that may find no room.
+        const waiting = replica.pending().filter((entry) => !replica.pages.facts.fields || hasUnofferedEdits(entry));
+        if (line.fields && waiting.length > 0) {
           checkpoint = { position: position! };
           if (!(await storeUpToCheckpoint())) return 'more';
         }
+        replica.hasAppliedRules = true;
       } else {
         [checkpoint, checkpointedCount] = [line, arrived.length];
         const isDue = line.end || length >= storedLength || Date.now() - storedMs >= storeIntervalMs;

@@ -116,7 +116,7 @@ export class UnsentEditPusher {
     // Only a pull tells whether a shared database is still the one that took an edit.
     const mayResend = !(createIfNew && isResumed);
     // Only a pull makes the edits again that lack the rules, such as those that a sign-in has brought.
-    const awaitsRedo = isResumed && Boolean(replica.pages.facts.fields);
+    const awaitsRedo = !replica.hasAppliedRules && Boolean(replica.pages.facts.fields);
     const mayGo = (entry: DeviceDocumentEntry) =>
       !answered.has(unsentEditsFingerprint(entry)) &&
       !(awaitsRedo && hasUnofferedEdits(entry)) &&
