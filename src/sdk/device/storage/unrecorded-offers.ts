@@ -37,14 +37,14 @@ export async function prepareOfferRecord(replica: DeviceReplica): Promise<void> 
   const again = () => prepareOfferRecord(replica);
   replica.beforeWrite = again;
   let needsPage = false;
-  const hadRoom = await changeIfRoom(replica, 'relaxed', (record) => {
+  const hasSucceeded = await changeUnlessFull(replica, 'relaxed', (record) => {
     const state = stateOf(replica, record);
     // A note matters only while an edit could be made again. The edits for an inherited note may still be on their way.
     needsPage = state === 'unknown' && (record.isStored || !replica.pending().every(isFrozen));
     return needsPage ? undefined : { hasUnrecordedOffer: state === 'unrecorded', unreadNotes: [] };
   });
   // A replica without a page may be one whose storage the browser has deleted, and the record with it.
-  if (hadRoom) replica.beforeWrite = needsPage ? undefined : () => (replica.pages.last ? undefined : again());
+  if (hasSucceeded) replica.beforeWrite = needsPage ? undefined : () => (replica.pages.last ? undefined : again());
 }
 
 /** False: some page or worker would not learn of the offer, so it must not be made. @throws StorageFullError */
@@ -52,7 +52,7 @@ export async function noteUnrecordedOffer(replica: DeviceReplica): Promise<boole
   if (!isWorker(replica)) replica.options.storage.notes.set(keyOf(replica), 'yes');
   const { isStored } = await transact(replica, 'read');
   const isNoted = isStored
-    ? await changeIfRoom(replica, 'durable', () => ({ hasUnrecordedOffer: true }))
+    ? await changeUnlessFull(replica, 'durable', () => ({ hasUnrecordedOffer: true }))
     : !isWorker(replica);
   if (isNoted) withUnrecordedOffer.add(replica);
   return isNoted;
@@ -66,7 +66,7 @@ export async function inheritUnreadNotes({ from, to }: Record<'from' | 'to', Dev
 
 /** For a replica without edits. The record stays, because a worker may still have the replica open. */
 export async function resetOfferRecord(replica: DeviceReplica): Promise<void> {
-  await changeIfRoom(replica, 'durable', () => ({ hasUnrecordedOffer: false, unreadNotes: [] }));
+  await changeUnlessFull(replica, 'durable', () => ({ hasUnrecordedOffer: false, unreadNotes: [] }));
 }
 
 function stateOf(replica: DeviceReplica, { hasUnrecordedOffer, unreadNotes }: OfferRecord): OfferState {
@@ -78,7 +78,7 @@ function stateOf(replica: DeviceReplica, { hasUnrecordedOffer, unreadNotes }: Of
 }
 
 /** False when the storage is full. */
-async function changeIfRoom(...change: Parameters<typeof transact>): Promise<boolean> {
+async function changeUnlessFull(...change: Parameters<typeof transact>): Promise<boolean> {
   try {
     await transact(...change);
     return true;
