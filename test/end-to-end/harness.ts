@@ -243,7 +243,7 @@ async function waitUntilReady({
 }
 
 /** None of the caller's own settings of Tercet may leak into a test, and none of its further authorities. */
-function inheritedEnvironment(): NodeJS.ProcessEnv {
+export function inheritedEnvironment(): NodeJS.ProcessEnv {
   const isOwn = (name: string) => name.startsWith('TERCET_') || name === 'NODE_EXTRA_CA_CERTS';
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !isOwn(name)));
 }
