@@ -14,7 +14,6 @@
 
 import { join } from 'node:path';
 import { type NodeSettings, type OpenOptions, resolveNodeOptions } from './core/config/config.ts';
-import { LeavingNodeWriteGate } from './core/replication/node-removal.ts';
 import { sha256Digest128 } from './core/runtime/digest.ts';
 import { NodeLifecycle } from './core/runtime/lifecycle.ts';
 import { TlsCertificates } from './core/runtime/tls-certificates.ts';
@@ -32,6 +31,7 @@ import { EmptyNodeBootstrapper } from './replication/cluster/readiness/node-boot
 import { openReadinessStageTracker } from './replication/cluster/readiness/stage-tracker.ts';
 import { StartupCatchUp } from './replication/cluster/readiness/startup-catch-up.ts';
 import { doAllPeersLogContents } from './replication/cluster/release-gates.ts';
+import { openLeavingNodeWriteGate } from './replication/cluster/stored-write-gate.ts';
 import { StrategySwitchManager } from './replication/cluster/switching/switch-manager.ts';
 import { createTemplateUpdates } from './replication/cluster/template-updates.ts';
 import { LeaderlessStrategy } from './replication/leaderless/leaderless-strategy.ts';
@@ -227,7 +227,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   // The stored databases, and then the logs, which apply their entries to them.
   const guards = await openReadinessAndDbDropGuards({ ...base, cluster, region, leaderless, peers: peerNames });
   const { drops, keepsDropped, moving, readiness } = guards;
-  const gate = new LeavingNodeWriteGate(() => clock.monotonic());
+  const gate = openLeavingNodeWriteGate(store, clock);
   await openStoredDatabases(
     databases,
     {

@@ -14,8 +14,8 @@ export interface RemovalAttemptOptions {
   readonly name: string;
   readonly leader: RemovalNode;
   readonly leaving: RemovalNode;
-  /** Changes the members. `answeredAt`: the time of the node's last answer; undefined: the node was never asked. */
-  readonly change: (answeredAt: number | undefined, tell: (result: NodeRemovalEffectResults['remove']) => void) => void;
+  /** Changes the members. `wasAsked`: a request of this attempt has reached the leaving node. */
+  readonly change: (wasAsked: boolean, tell: (result: NodeRemovalEffectResults['remove']) => void) => void;
 }
 
 export class RemovalAttempt {
@@ -23,7 +23,7 @@ export class RemovalAttempt {
   readonly #options: RemovalAttemptOptions;
   readonly #around: RemovalRunContext;
   readonly #steps: NodeRemovalSteps<NodeRemovalDecision>;
-  #answeredAt: number | undefined;
+  #wasAsked = false;
 
   constructor(options: RemovalAttemptOptions, around: RemovalRunContext) {
     this.#options = options;
@@ -53,7 +53,7 @@ export class RemovalAttempt {
       case 'survey':
         return resume([]);
       case 'remove':
-        return change(this.#answeredAt, (result) =>
+        return change(this.#wasAsked, (result) =>
           resume(result === 'unknown' && bug === 'unknown-as-refused' ? 'refused' : result),
         );
     }
@@ -74,7 +74,7 @@ export class RemovalAttempt {
     resume: (answers: readonly PeerCopyProgressReply[]) => void,
   ): void {
     const { leader, leaving } = this.#options;
-    const { bug, members, world } = this.#around;
+    const { bug, members } = this.#around;
     const isTrusted = bug === 'silence-as-copy' && request.op === 'copied';
     const silence = isTrusted ? [{ database, place: Number.MAX_SAFE_INTEGER }] : undefined;
     const answers = new Map<string, PeerCopyProgressReply>();
@@ -87,7 +87,7 @@ export class RemovalAttempt {
     leader.after(timeoutMs, end);
     for (const node of [...members].filter(({ name }) => nodes.includes(name))) {
       const serve = (answer: (extents: PeerCopyProgressReply) => void) => {
-        if (node === leaving) this.#answeredAt = world.now();
+        if (node === leaving) this.#wasAsked = true;
         node.answer(request, answer);
       };
       const hear = (extents: PeerCopyProgressReply) => {

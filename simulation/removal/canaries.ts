@@ -15,8 +15,8 @@ export const removalBugs = {
     explanation: 'a node says what it has while earlier writes are on their way to its disk',
     checker: 'last-copy',
   },
-  'restart-unnoticed': {
-    explanation: 'a node that has restarted claims that it has been closed all the time',
+  'closing-not-stored': {
+    explanation: 'a node that has said what it has takes writes again after a restart',
     checker: 'last-copy',
   },
   'opened-by-any': {

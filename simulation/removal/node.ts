@@ -32,7 +32,6 @@ export class RemovalNode {
   /** The writes on the disk, in the order of the feed. */
   readonly feed: RemovalRunWrite[] = [];
   isUp = false;
-  startedAt = 0;
   gate = new LeavingNodeWriteGate(() => 0);
   readonly #around: RemovalRunContext;
   readonly #stored = new Set<RemovalRunWrite>();
@@ -52,8 +51,9 @@ export class RemovalNode {
   start(): void {
     const { bug, world } = this.#around;
     this.isUp = true;
-    this.startedAt = world.now();
+    const stored = bug === 'closing-not-stored' ? [] : this.gate.closings;
     this.gate = new LeavingNodeWriteGate(() => (bug === 'closed-for-ever' ? 0 : world.now() / 1_000));
+    for (const { attempt, forMs } of stored) this.gate.close(attempt, forMs);
     this.#copyAgainAndAgain();
   }
 
@@ -96,8 +96,7 @@ export class RemovalNode {
     if (request.op === 'open') this.gate.open(attempt);
     if (request.op === 'close') this.gate.close(attempt);
     const isNeeded = request.op === 'extent' && attempt !== undefined && !this.gate.isClosedBy(attempt);
-    if (isNeeded && bug !== 'restart-unnoticed')
-      return answer([{ database: '', place: 0, error: 'it was open', isNeeded }]);
+    if (isNeeded) return answer([{ database: '', place: 0, error: 'it was open', isNeeded }]);
     const tell = () => {
       if (request.op === 'close' && this.gate.isDraining && bug !== 'writes-under-way') this.after(drainPauseMs, tell);
       else answer([{ database, place: this.feed.length }]);

@@ -49,7 +49,7 @@ class RemovalRun {
   readonly acknowledged: RemovalRunWrite[] = [];
   readonly #around: RemovalRunContext;
   readonly #violations: Violation[] = [];
-  /** Writes that were lost by one of the two exceptions of the law, or that a violation has named. */
+  /** Writes that were lost with a node that did not answer, or that a violation has named. */
   readonly #givenUp = new Set<RemovalRunWrite>();
   #added = 0;
   #attempts = 0;
@@ -118,7 +118,7 @@ class RemovalRun {
   #attempt(leader: RemovalNode, leaving: RemovalNode): RemovalAttempt {
     const { members, random } = this.#around;
     this.#attempts += 1;
-    const change = (answeredAt: number | undefined, tell: (result: NodeRemovalEffectResults['remove']) => void) => {
+    const change = (wasAsked: boolean, tell: (result: NodeRemovalEffectResults['remove']) => void) => {
       const fate = this.#isCalm ? 'removed' : random.pick(['removed', 'removed', 'refused', 'unknown'] as const);
       const result = this.#isChanging || members.size === 1 || !members.has(leaving) ? 'refused' : fate;
       if (result !== 'removed') leader.after(random.between(1, 300), () => tell(result));
@@ -127,7 +127,7 @@ class RemovalRun {
       // An entry may be committed after its leader has crashed.
       this.#within(1_000, () => {
         this.#isChanging = false;
-        this.#letGo(leaving, answeredAt);
+        this.#letGo(leaving, wasAsked);
         if (result === 'removed' && leader.isUp) tell(result);
       });
     };
@@ -135,17 +135,15 @@ class RemovalRun {
   }
 
   /** Checks the law at the commit of a removal. */
-  #letGo(node: RemovalNode, answeredAt: number | undefined): void {
+  #letGo(node: RemovalNode, wasAsked: boolean): void {
     const { members, world } = this.#around;
     world.note('cluster', 'removed', node.name);
     members.delete(node);
     node.crash();
-    const hasRestarted = answeredAt !== undefined && node.startedAt > answeredAt;
     for (const write of this.acknowledged) {
       const holders = [...members].filter((member) => member.has(write)).length;
-      const isExcepted = answeredAt === undefined || (hasRestarted && write.at > answeredAt);
       // A member that is being removed may have copied such a write after it said what it has.
-      if (isExcepted && node.has(write) && holders < members.size) this.#givenUp.add(write);
+      if (!wasAsked && node.has(write) && holders < members.size) this.#givenUp.add(write);
       if (holders > 0 || this.#givenUp.has(write)) continue;
       this.#givenUp.add(write);
       this.#report('last-copy', `${node.name} took along a write that ${write.node} began at ${write.at} µs`);

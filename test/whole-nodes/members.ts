@@ -75,7 +75,7 @@ export async function removeMember(
   await time.wait(1_000);
   const isBack = (await kindsOfMembers(world)).has(host.name);
   if (isBack) await changeMembers(world, random, ['remove', host.name], isGone);
-  // The manual names a node that is unreachable, and one that restarts during its removal.
+  // The manual names a node that is unreachable at its removal, or that runs on after it.
   if (wasDisturbed || isBack) await operator.mayLoseUncopied('a node was removed without its data', host);
   await promoteLearners(world, random);
 }

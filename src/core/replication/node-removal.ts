@@ -13,13 +13,13 @@
  * The law: a node is not let go while it has the only copy of an acknowledged write, and a removal ends once faults end.
  *
  * 1. Every member with documents must have everything. A member that does not answer may lack something, so it holds the removal up.
- * 2. The node takes no write once it has said what it has. Only the attempt that closed it opens it again, and
+ * 2. The node takes no write once it has said what it has, also after a restart. Only the attempt that closed it opens it again, and
  *    only when that attempt has certainly failed.
  * 3. A closed node opens by itself some time later, because the leader that closed it may be gone.
  * 4. A node stays while its region would have no majority without it.
  *
  * The law has two exceptions. A node that does not answer is removed with a warning, because operators remove nodes that are gone
- * for good. And a node takes writes again if it restarts, or its time is over, between its last answer and the commit of its removal.
+ * for good. And a node takes writes again if its time is over before it hears of its removal.
  *
  * The core is a generator: it yields one effect at a time, and the driver resumes it with the result.
  */
@@ -259,8 +259,13 @@ export class LeavingNodeWriteGate {
     return this.#now() < (this.#closedUntil.get(attempt) ?? Number.NEGATIVE_INFINITY);
   }
 
-  close(attempt: string | undefined): void {
-    this.#closedUntil.set(attempt, this.#now() + leavingNodeWriteBlockMs);
+  /** The node stores these before it answers, and closes the gate with them again after a restart. */
+  get closings(): readonly { readonly attempt: string | undefined; readonly forMs: number }[] {
+    return [...this.#closedUntil].map(([attempt, until]) => ({ attempt, forMs: until - this.#now() }));
+  }
+
+  close(attempt: string | undefined, forMs = leavingNodeWriteBlockMs): void {
+    this.#closedUntil.set(attempt, this.#now() + Math.min(forMs, leavingNodeWriteBlockMs));
   }
 
   open(attempt: string | undefined): void {

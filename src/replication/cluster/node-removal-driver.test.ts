@@ -1,13 +1,15 @@
 import { expect, test, vi } from 'vitest';
 import { failure } from '../../core/errors/errors.ts';
-import { LeavingNodeWriteGate } from '../../core/replication/node-removal.ts';
+import { type LeavingNodeWriteGate, leavingNodeWriteBlockMs } from '../../core/replication/node-removal.ts';
 import { systemClock } from '../../core/runtime/system-clock.ts';
 import { systemRandom } from '../../core/runtime/system-random.ts';
+import { createMemoryStore } from '../../storage/store/memory-store.ts';
 import { PeerInbox } from '../peers/inbox.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { AntiEntropyResult } from '../services/leaderless-services.ts';
 import { PullFromPeersProgress, type PullFromPeersProgressContext } from './copy-progress-tracker.ts';
 import { NodeRemovalDriver, type NodeRemovalDriverContext } from './node-removal-driver.ts';
+import { openLeavingNodeWriteGate } from './stored-write-gate.ts';
 
 /** Nodes that hold `calendar`. `copied` says how far each has copied n1; undefined: the node does not answer. */
 function cluster(copied: Readonly<Record<string, number | undefined>>, changes = 9_000) {
@@ -34,7 +36,9 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
   const names = ['n1', ...Object.keys(copied)];
   const inboxes = new Map<string, PeerInbox>();
   const storeLiveTexts = vi.fn<NodeRemovalDriverContext['storeLiveTexts']>(async () => []);
+  const stores = new Map(names.map((name) => [name, createMemoryStore()]));
   const start = (self: string) => {
+    const store = stores.get(self)!;
     inboxes.set(self, new PeerInbox(self));
     const databases = {
       names: () => ['calendar', ...(self === 'n1' ? kept : [])],
@@ -84,7 +88,7 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
         },
       },
     };
-    const [progress, gate] = [new PullFromPeersProgress(context), new LeavingNodeWriteGate(() => clock.monotonic())];
+    const [progress, gate] = [new PullFromPeersProgress(context), openLeavingNodeWriteGate(store, clock)];
     nodes.set(self, {
       progress,
       gate,
@@ -93,9 +97,11 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
         copyProgress: progress,
         gate,
         ownersWanted: () => new Map(),
+        store,
         storeLiveTexts,
       }),
     });
+    return gate;
   };
   for (const name of names) start(name);
   return {
@@ -108,6 +114,7 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
     names,
     onRequest,
     start,
+    store: stores.get('n1')!,
     storeLiveTexts,
     written,
     gate: nodes.get('n1')!.gate,
@@ -156,17 +163,39 @@ test('it stores its live texts before it closes its gate, and stays if it cannot
   expect(leaving.isLeaving()).toBe(false);
 });
 
-test('it stays if it has restarted since it said what it has', async () => {
-  const { onRequest, remove, start } = cluster({ n2: 9_000, n3: 9_000 });
+test('it takes no writes after a restart during the change of members, until its time is over', async () => {
+  const { clock, remove, start } = cluster({ n2: 9_000, n3: 9_000 });
+  await remove(async () => expect(start('n1').beginWrite()).toBe(false));
+  clock.now = () => Date.now() + leavingNodeWriteBlockMs + 1;
+  expect(start('n1').beginWrite()).toBe(true);
+});
+
+test('it takes writes after a restart if its removal was refused', async () => {
+  const { remove, start } = cluster({ n2: 9_000, n3: 9_000 });
+  await expect(remove(() => Promise.reject(failure('no_leader')))).rejects.toMatchObject({ code: 'no_leader' });
+  expect(start('n1').beginWrite()).toBe(true);
+});
+
+test('it stays open if its disk fails at the closing, and goes at the next attempt', async () => {
+  const { gate, leaving, store } = cluster({ n2: 9_000, n3: 9_000 });
+  vi.spyOn(store, 'commit').mockRejectedValue(failure('insufficient_storage'));
+  await expect(leaving.remove('n1', async () => {})).rejects.toMatchObject({ code: 'insufficient_storage' });
+  expect(gate.isClosed).toBe(false);
+  vi.spyOn(store, 'health').mockReturnValue({ kind: 'read_only', cause: 'disk_full', detail: 'ENOSPC' });
+  expect(await leaving.remove('n1', async () => {})).toBe('copied');
+});
+
+test('it stays if its time was over before its last answer', async () => {
+  const { clock, onRequest, remove } = cluster({ n2: 9_000, n3: 9_000 });
   let isClosed = false;
   onRequest.mockImplementation(({ op }) => {
-    if (isClosed && op === 'copied') start('n1');
+    if (isClosed && op === 'copied') clock.monotonic = () => systemClock.monotonic() + leavingNodeWriteBlockMs;
     isClosed ||= op === 'close';
   });
   const change = vi.fn(async () => {});
   await expect(remove(change)).rejects.toMatchObject({
     code: 'still_filling',
-    reason: expect.stringContaining('n1 has restarted'),
+    reason: expect.stringContaining('n1 has taken writes again'),
   });
   expect(change).not.toHaveBeenCalled();
 });

@@ -23,6 +23,7 @@ import { forEachConcurrently } from '../../core/runtime/bounded-concurrency.ts';
 import type { RandomSource } from '../../core/runtime/ports.ts';
 import { sleepOnClock } from '../../core/runtime/sleep.ts';
 import { formatTruncatedNameList } from '../../storage/database/name-list.ts';
+import type { KeyValueStore } from '../../storage/store/store.ts';
 import type { PeerInbox } from '../peers/inbox.ts';
 import type { DecodedValueOf } from '../peers/json-shapes.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
@@ -33,6 +34,7 @@ import {
   type PullFromPeersProgress,
   type PullFromPeersProgressContext,
 } from './copy-progress-tracker.ts';
+import { storeLeavingNodeWriteGate } from './stored-write-gate.ts';
 
 /** The owners of so many leaderless databases are asked at the same time. */
 const surveyConcurrency = 64;
@@ -42,6 +44,7 @@ export interface NodeRemovalDriverContext
   extends Pick<PullFromPeersProgressContext, 'clock' | 'databases' | 'members' | 'region' | 'self'> {
   readonly copyProgress: PullFromPeersProgress;
   readonly gate: LeavingNodeWriteGate;
+  readonly store: KeyValueStore;
   /** Closes the live editors and stores their texts. Returns the databases with texts that are still only in memory. */
   readonly storeLiveTexts: () => Promise<readonly string[]>;
   readonly leaderless: Pick<LeaderlessServices, 'compareAll' | 'placementOf' | 'readinessOfOwners'>;
@@ -139,12 +142,16 @@ export class NodeRemovalDriver implements NodeRemovalService {
   async #handleRequest(
     request: DecodedValueOf<typeof feedProgressPeerRequest.request>,
   ): Promise<readonly DatabaseFeedProgress[]> {
-    const { clock, copyProgress, gate, storeLiveTexts } = this.#context;
+    const { clock, copyProgress, gate, store, storeLiveTexts } = this.#context;
     switch (request.op) {
       case 'close': {
         this.#closing.add(request.attempt);
         const unstored = await storeLiveTexts().finally(() => {
           if (this.#closing.delete(request.attempt)) gate.close(request.attempt);
+        });
+        await storeLeavingNodeWriteGate(gate, store, clock).catch((error: unknown) => {
+          gate.open(request.attempt);
+          throw error;
         });
         while (gate.isDraining) await sleepOnClock(clock, peerCatchUpPollMs);
         const failed = await this.#compareReplicas();
@@ -158,6 +165,7 @@ export class NodeRemovalDriver implements NodeRemovalService {
       case 'open':
         this.#closing.delete(request.attempt);
         gate.open(request.attempt);
+        await storeLeavingNodeWriteGate(gate, store, clock);
         return [];
       case 'extent': {
         if (request.leaves !== true) return copyProgress.handleRequest(request);
@@ -176,7 +184,7 @@ export class NodeRemovalDriver implements NodeRemovalService {
 
   #reasonToStay(attempt: string | undefined): string | undefined {
     const { gate, self } = this.#context;
-    if (attempt !== undefined && !gate.isClosedBy(attempt)) return `${self} has restarted, and may have new writes`;
+    if (attempt !== undefined && !gate.isClosedBy(attempt)) return `${self} has taken writes again`;
     const voters = this.#voters();
     if (!isNeededForRegionQuorum(self, voters)) return undefined;
     return `The region of ${self} would have no majority without it: bring back ${voters.away.join(', ')}, or remove nodes that are gone for good first`;

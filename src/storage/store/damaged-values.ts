@@ -20,6 +20,7 @@ const nodeKeyDescriptions: Readonly<Record<string, string>> = {
   L: 'the list of earlier logs',
   R: "the group's log",
   S: 'the stage of this node, which is bootstrapping',
+  T: 'a note about the removal of this node',
   U: 'a note about recent writes',
   Y: 'a note about a copy for a switch',
   Q: 'a note for a compaction',

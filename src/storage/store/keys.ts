@@ -12,6 +12,7 @@
  *   R group …                  a group's log: see log/group/log-storage.ts
  *   E                          the region whose group this node belongs to: see multi-leader/regions/region-record.ts (JSON)
  *   S                          the stage of a bootstrapping node: see cluster/readiness/stage-tracker.ts
+ *   T                          until when a leaving node refuses writes: see cluster/stored-write-gate.ts (JSON)
  *   U identity                 a database has writes that a drop must keep: see replication/unconfirmed-writes.ts
  *   W                          dynamic settings, while `_users` is deleted: see database/settings-document.ts
  *   Y prepared                 a copy that a switch of strategy may use: see log/catalog/caught-up-copies.ts (JSON)
@@ -79,6 +80,7 @@ const DYNAMIC_SETTINGS = 0x57;
 const FORMER_LOGS = 0x4c;
 const REGION = 0x45;
 const STAGE = 0x53;
+const LEAVING = 0x54;
 const UNCONFIRMED = 0x55;
 const SWITCH_COPY = 0x59;
 const UNNAMED_CONTENT = 0x51;
@@ -153,6 +155,8 @@ export const formerRaftLogsKey: Uint8Array = Uint8Array.of(FORMER_LOGS);
 export const ownRegionRecordKey: Uint8Array = Uint8Array.of(REGION);
 
 export const nodeBootstrapStageKey: Uint8Array = Uint8Array.of(STAGE);
+
+export const leavingNodeGateKey: Uint8Array = Uint8Array.of(LEAVING);
 
 export function dropGuardMarkerKey(identity: string): Uint8Array {
   return prefixed(UNCONFIRMED, encoder.encode(identity));
