@@ -1,7 +1,7 @@
 /** `.ci/run` on a machine whose programs are stand-ins, and the workflows that call it. */
 
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -14,13 +14,14 @@ const standIns = [
   ...['Xvfb', 'chromium', 'chromium-headless-shell', 'firefox', 'nginx', 'couchdb', 'weed', 'garage'],
 ];
 
-/** `quick`, `others` and `micromamba` say as shell commands what `npm test`, the other runs and that program do. */
+/** `quick`, `others`, `micromamba` and `changes` say as shell commands what `npm test`, the other runs, that program and `git status` do. */
 function runWith({
   argv = [] as readonly string[],
   quick = 'echo 5 passed, 0 failed',
   others = 'echo 10 passed, 0 failed, 2 skipped',
   micromamba = 'exit 1',
   without = '',
+  changes = '',
 }) {
   const bin = mkdtempSync(join(tmpdir(), 'tercet-ci-'));
   onTestFinished(() => rmSync(bin, { recursive: true }));
@@ -30,10 +31,14 @@ function runWith({
   for (const name of standIns) if (name !== without) program(name);
   program('npm', `echo "npm $*"; if [ "$1" = test ]; then ${quick}; else ${others}; fi`);
   program('micromamba', micromamba);
+  const git = `case "$*" in *HEAD) echo c0ffee ;; status*) ${changes} ;; *) echo '${bin}' ;; esac`;
+  if (without !== 'git') program('git', git);
   const env = { PATH: bin };
   const { status, stdout, stderr } = spawnSync(join(root, '.ci', 'run'), argv, { env, encoding: 'utf8' });
   const lines = stdout.trim().split('\n');
+  const notes = join(bin, 'tercet-jobs');
   return {
+    noted: existsSync(notes) ? readFileSync(notes, 'utf8').trim().split('\n') : [],
     status,
     stderr,
     calls: lines.filter((line) => line.startsWith('npm ')),
@@ -60,6 +65,13 @@ describe.skipIf(process.platform !== 'linux')('.ci/run', () => {
   test('runs the long variants of every job', () => {
     const { calls } = runWith({ argv: ['--long'] });
     expect(projectsOf(calls.filter((call) => call.startsWith('npm run test:long')))).toEqual(jobs);
+  });
+
+  test('notes the outcome of each job for a release, but only of usual runs without local changes', () => {
+    const outcomes = ['core failed', 'cluster passed', 'processes passed', 'platforms passed'];
+    expect(runWith({ quick: 'exit 1' }).noted).toEqual(outcomes.map((outcome) => `c0ffee ${outcome}`));
+    expect(runWith({ changes: 'echo M src/node.ts' }).noted).toEqual([]);
+    expect(runWith({ argv: ['--long'] }).noted).toEqual([]);
   });
 
   test('refuses an unknown job, and names the known ones', () => {
