@@ -83,7 +83,8 @@ export async function runExamples(examples: readonly Example[], stage: Stage, fo
 function withValues(text: string, { values }: Stage): string {
   const shown = Object.keys(values).toSorted((one, other) => other.length - one.length);
   if (shown.length === 0) return text;
-  return text.replace(new RegExp(shown.map((each) => RegExp.escape(each)).join('|'), 'g'), (each) => values[each]!);
+  const pattern = shown.map((each) => each.replace(/\W/g, '\\$&')).join('|');
+  return text.replace(new RegExp(pattern, 'g'), (each) => values[each]!);
 }
 
 /** A folder inside the project, where a program finds its packages and types. It goes when the test ends. */
