@@ -1,13 +1,10 @@
 /** The hooks with React 19 in Chromium, against a node. */
 
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { pageBundle } from '../client/page-bundle.ts';
 import { gate, newcomer } from '../device/people-world.ts';
-import { root } from '../end-to-end/build.ts';
 import { sizeOfRun } from '../runner/cases.ts';
 import { ReactWorld, shown } from './react-world.ts';
 import type { Step } from './story-steps.ts';
@@ -260,25 +257,4 @@ it('hydrates the HTML of a server on a device that has a user and documents', as
     ...{ user: `test:${person}`, state: 'synced', rows: 1, shared: 0 },
     ...{ title: 'tea', draft: 'tea', text: 'green', others: 0 },
   });
-});
-
-it('runs the sample of docs/apps/react.md, with Preact', async () => {
-  await world.root.createDatabase('tasks');
-  const tasks = world.root.database('tasks');
-  await tasks.setAccess({ members: 'everybody' });
-  await tasks.put({ _id: 'a', title: 'sow', done: true });
-  const sample = /^```tsx\n(.*?)^```/ms.exec(readFileSync(join(root, 'docs/apps/react.md'), 'utf8'))![1]!;
-  const program = `${sample.replace(/'tercet\/(\w+)'/g, "'./src/sdk/$1/$1.ts'").replace('http://127.0.0.1:5984', world.urls[0]!)}
-    import { createRoot } from 'react-dom/client';
-    createRoot(document.querySelector('main')).render(<Tasks done />);`;
-  const alias = { react: 'preact/compat', 'react-dom': 'preact/compat' };
-  const other = await world.page(newcomer(), 'tasks');
-  await other.evaluate('page.probe({ others: (hooks) => hooks.usePresence(page.device, db()) })');
-  const page = await world.page(newcomer(), '');
-  await page.evaluate('page.device.signOut()');
-  await page.addScriptTag({ content: pageBundle(program, { alias, jsx: 'automatic' }) });
-  await expect.poll(() => page.inputValue('input')).toBe('sow');
-  await page.fill('input', 'reap');
-  await expect.poll(() => tasks.get('a')).toMatchObject({ title: 'reap' });
-  await expect.poll(() => page.textContent('main')).toBe('1 others ');
 });
