@@ -12,6 +12,7 @@ import { afterAll, assert, beforeAll, describe, expect, it } from 'vitest';
 import { makeSample } from '../end-to-end/sample.ts';
 import { deadLinks } from '../repository/page-links.ts';
 import { isLong } from '../runner/cases.ts';
+import { runBoard } from './board.ts';
 import { useBuiltApp } from './starter.ts';
 import { followTutorial, installAsInTutorial } from './tutorial.ts';
 
@@ -224,8 +225,13 @@ describe('the published package', () => {
 
   it('takes a reader through the tutorial', () => followTutorial(installed.tarball), 180_000);
 
-  it('makes an app whose build loads offline, and shows an ended login and a retired version', () =>
-    useBuiltApp(installed.tarball));
+  it(
+    'makes an app whose build loads offline, shows an ended login, and takes a reader to version 2',
+    () => useBuiltApp(installed.tarball),
+    180_000,
+  );
+
+  it('runs the board by the commands of its page', () => runBoard(directory), 180_000);
 
   it('makes an app that depends on the git commit from which it came', async () => {
     const cwd = join(directory, 'From Git');

@@ -11,6 +11,7 @@ import { inspect } from '../apps/inspect.ts';
 import { launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { freePorts } from '../network/ports.ts';
 import { openTerminal, readerEnvironment } from '../support/terminal.ts';
+import { shipVersion2 } from './next-version.ts';
 
 /** Runs a command with Vite in a terminal of its own, until Vite has printed its address. */
 export async function serve(cwd: string, command: string) {
@@ -62,7 +63,10 @@ export async function add(page: Page, text: string): Promise<void> {
   await shows(page, text);
 }
 
-/** Publishes the app as its README says. The page is at localhost and the node at 127.0.0.1, which are two sites. */
+/**
+ * Publishes the app as its README says, and then version 2 as docs/apps/next-version.md says. The page is at localhost and the node at
+ * 127.0.0.1, which are two sites.
+ */
 export async function useBuiltApp(folder: string): Promise<void> {
   const [port, nodePort] = await freePorts(2);
   const node = `http://127.0.0.1:${nodePort}`;
@@ -71,10 +75,11 @@ export async function useBuiltApp(folder: string): Promise<void> {
   await terminal.run(`export PATH="$PWD/node_modules/.bin:$PATH" TERCET_URLS=${node} TERCET_ADMIN=anna:never-published
     tercet serve --listen 127.0.0.1:${nodePort} --cors-origins loopback --data .tercet/published &`);
   await expect.poll(async () => (await fetch(`${node}/readyz`)).ok).toBe(true);
-  const publish = `tercet push --url ${node}; vite build`;
+  // The reader of version 2 has been through the tutorial, whose test may not have run.
+  await replaceIn(join(folder, 'tercet.config.ts'), /(strategy: .*\s*)?fields:/, "strategy: 'multi-leader', fields:");
   // A page that reads the whole object gets every exposed variable.
   await replaceIn(join(folder, 'src/main.tsx'), /$/, 'console.debug(import.meta.env);');
-  await terminal.run(publish);
+  await terminal.run(`tercet push --url ${node}; vite build`);
   expect(await terminal.type('grep -rl never-published dist')).not.toContain('dist/');
   const servePage = () => serve(folder, `npx vite preview --port ${port}`);
   const preview = await servePage();
@@ -93,12 +98,17 @@ export async function useBuiltApp(folder: string): Promise<void> {
   await cem.reload();
   await shows(cem, 'rice');
 
-  await replaceIn(join(folder, 'tercet.config.ts'), 'version: 1,', 'version: 2, versionMin: 2,');
-  await terminal.run(publish);
+  const retire = await shipVersion2(folder, (commands) =>
+    terminal.run(commands.replace(/https:\/\/n\d\.example\.com/g, node).replace('anna:secret', 'anna:never-published')),
+  );
   await servePage();
+  // The open tab still has version 1.
+  await add(cem, 'oats');
+  await shows(cem, 'synced, 0 unsent');
+  await retire();
   await add(cem, 'salt');
   await shows(cem, 'This version of the app is retired.');
   await click(cem, 'Reload');
   await shows(cem, 'synced, 0 unsent');
-  expect(await cem.locator('li label').allInnerTexts()).toEqual(['1 × rice', '1 × salt']);
+  expect(await cem.locator('li label').allInnerTexts()).toEqual(['1 × oats', '1 × rice', '1 × salt']);
 }
