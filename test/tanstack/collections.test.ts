@@ -19,6 +19,7 @@ import { ConflictError, type Database, type TercetClient } from '../../src/sdk/c
 import { storeTransaction, tercetCollectionOptions } from '../../src/sdk/tanstack/tanstack.ts';
 import { gate, newcomer, PeopleWorld, tokenFor } from '../device/people-world.ts';
 import { sizeOfRun } from '../runner/cases.ts';
+import { blocksIn } from '../support/terminal.ts';
 
 type Card = { type: 'card'; title: string; votes: number; labels: string[]; isDone: boolean };
 type Comment = { type: 'comment'; card: string };
@@ -366,33 +367,17 @@ it('narrows a union by the selector, and refuses what is no source', () => {
   expect(() => tercetCollectionOptions(tercet)).toThrow('needs a database, or { tercet, template, open }');
 });
 
-it('runs the program of the manual', async () => {
+it('runs the examples of the manual that need a shared database', async () => {
   const { board, name, sent, tercet } = await scene('device');
   await board.put(card('milk'));
   await expect.poll(() => tercet.database(name).update('milk', () => undefined)).toBeDefined();
-  const manual = readFileSync(new URL('../../docs/apps/tanstack.md', import.meta.url), 'utf8');
-  const program = /```ts\n(.*)```/s.exec(manual)![1]!.replace(/^import .*|: string|<Item>/gm, '');
-  let rendered: unknown;
-  const render = (rows: unknown) => {
-    rendered = rows;
-  };
-  const given = {
-    render,
-    board: name,
-    count,
-    createCollection,
-    createLiveQueryCollection,
-    createTransaction,
-    storeTransaction,
-    tercet,
-    tercetCollectionOptions,
-  };
-  const run = new Function(
-    ...Object.keys(given),
-    `return (async () => {${program} return [totals, cards, comments] })()`,
-  );
+  // The first block is a whole program, which test/end-to-end/pages/ runs.
+  const [, ...blocks] = blocksIn(readFileSync(new URL('../../docs/apps/tanstack.md', import.meta.url), 'utf8'), 'ts');
+  const program = blocks.join('').replace(/: string|<Item>/g, '');
+  const given = { createCollection, createTransaction, name, storeTransaction, tercet, tercetCollectionOptions };
+  const run = new Function(...Object.keys(given), `return (async () => {${program} return [cards, comments] })()`);
   const collections: Collection[] = await run(...Object.values(given));
   await sent();
-  expect([rendered, await board.get('milk')]).toMatchObject([[{ board: name, cards: 2 }], { votes: 1, isDone: true }]);
+  expect([await board.get('milk'), await board.get('why')]).toMatchObject([{ votes: 2 }, { card: 'milk' }]);
   for (const collection of collections) await collection.cleanup();
 });
