@@ -1,7 +1,7 @@
 /**
  * The line format of backup files, and the reader with which `tercet backup` and `tercet restore` verify them. Each
  * part ends with the number of its lines and their digest. The parts together must have every database that the first
- * one names, or say that they lack it (docs/operating/backup.md). No more than one line is in memory.
+ * one names, or say that they lack it (docs/reference/formats.md). No more than one line is in memory.
  *
  * Editors and transfers add carriage returns, empty lines and a byte-order mark. These stand outside of the JSON, and are ignored.
  */

@@ -1,4 +1,4 @@
-/** The manifest of a point, and the encoding that it shares with summaries and notes of damage. README.md describes the format. */
+/** The manifest of a point, and the encoding that it shares with summaries and notes of damage (docs/reference/formats.md). */
 
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { OptionsError } from '../../../core/config/config.ts';

@@ -1,4 +1,4 @@
-/** The names of the objects of continuous backups (README.md). Objects with other names are never read or deleted. */
+/** The names of the objects of continuous backups (docs/reference/formats.md). Objects with other names are never read or deleted. */
 
 import type { ListedObject, ObjectRequestOptions, ObjectStore } from '../../../storage/objects/object-store.ts';
 
