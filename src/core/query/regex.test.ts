@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { compileCachingRegex, compileRegex, regexInputLengthMax } from './regex.ts';
+import { compileCachingRegex, compileRegex } from './regex.ts';
 import { regexPatternLengthMax } from './regex-parser.ts';
 
 /** Patterns that both this parser and RegExp support, without those that make RegExp slow on short texts. */
@@ -146,8 +146,8 @@ describe('a regular expression', () => {
     },
   );
 
-  it('does not search a text that is longer than the limit', () => {
-    expect(compileRegex('a')('a'.repeat(regexInputLengthMax))).toBe(true);
-    expect(compileRegex('a')('a'.repeat(regexInputLengthMax + 1))).toBe(false);
+  it.each([compileRegex, compileCachingRegex])('searches a long text to its end', (compile) => {
+    const text = `${'a long note '.repeat(20_000)}needle`;
+    expect([compile('needle$')(text), compile('haystack')(text)]).toEqual([true, false]);
   });
 });

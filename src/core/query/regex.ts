@@ -4,7 +4,7 @@
  * A client's filter runs on a node that all clients share. JavaScript's own RegExp tries one path through the pattern after the
  * other, and `(a+)+$` can take years. So this code follows all paths at once (Ken Thompson's method): a set of states (indexes of
  * instructions) moves along the text, and contains no state twice. The work is at most length of the program × length of the text,
- * and both are limited. The result only tells whether there is a match, not where.
+ * and a node does long work in a thread with a time limit. The result only tells whether there is a match, not where.
  *
  * A look-around is a program of its own, which passes over the text once and records where it matches. For a look-ahead it is
  * written and run backwards, so that its matches end where the look-ahead begins.
@@ -22,8 +22,6 @@ import {
 
 /** Most instructions and character ranges together: this limits the work for each character of the text. */
 const programWeightMax = 1_000;
-/** A longer text is not searched, and never matches. */
-export const regexInputLengthMax = 65_536;
 
 /** The repetitions of a set share one test, which keeps its last result. So a character is looked up once for each set. */
 interface SetTest {
@@ -58,7 +56,7 @@ interface Program {
 export function compileRegex(pattern: string, work = { steps: 0 }): (text: string) => boolean {
   const program = programOf(parseRegex(pattern), { isBackwards: false, total: { weight: 0, tests: new Map() } });
   work.steps += program.total.weight;
-  return (text) => text.length <= regexInputLengthMax && search(program, text, () => true);
+  return (text) => search(program, text, () => true);
 }
 
 /**
@@ -71,10 +69,7 @@ export function compileCachingRegex(pattern: string): (text: string) => boolean 
   if (program.instructions.some(({ kind }) => kind === 'look')) return compileRegex(pattern);
   const automaton = new LazyAutomaton(program.instructions);
   const start = startOf(program);
-  return (text) =>
-    text.length <= regexInputLengthMax &&
-    start.test(text) &&
-    (automaton.matches(text) ?? search(program, text, () => true));
+  return (text) => start.test(text) && (automaton.matches(text) ?? search(program, text, () => true));
 }
 
 /**
