@@ -567,6 +567,16 @@ describe('`remove`', () => {
           );
           return { _id: 'a', _rev: winner!._rev };
         },
+        async 'its revision from a list of all documents'(cards) {
+          const [winner] = await collect((cards as Database<Card>).all({ conflicts: true } as never));
+          return { _id: 'a', _rev: winner!._rev };
+        },
+        async 'its revision from a live query without ids'(cards) {
+          const query = { conflicts: true, fields: ['_rev', '_conflicts'] } as never;
+          for await (const [winner] of (cards as Database<Card>).live(query) as AsyncIterable<{ _rev: string }[]>)
+            return { _id: 'a', _rev: winner!._rev };
+          return expect.unreachable();
+        },
       }),
     };
 
@@ -578,6 +588,18 @@ describe('`remove`', () => {
       expect(await sides()).toHaveLength(2);
       await cards.remove(await read(cards));
       await meet();
+      expect(await sides()).toEqual([]);
+    });
+
+    it('deletes all sides after a list with `conflicts` that has not shown the document', async () => {
+      const { name, sides } = await contested('keep');
+      const device = lone.phone(name).notes as DeviceDatabase<Card>;
+      const cards =
+        caller === 'device' ? device : connect('http://localhost', { fetch: lone.fetch }).database<Card>(name);
+      await device.synced();
+      await collect(cards.find({ selector: { _id: 'another' }, conflicts: true } as never));
+      await cards.remove({ ...(await read(cards)) });
+      await device.synced();
       expect(await sides()).toEqual([]);
     });
 

@@ -567,10 +567,9 @@ export class DatabaseClient<Body extends object> {
     await requestAccessRightChange(request, this.name, { person, right: 'none' }, left());
   }
 
-  /** With CouchDB's option `conflicts`, a list may show the sides of any document. */
   #targetOfList(options: object | undefined) {
-    if ((options as ReadOptions | undefined)?.conflicts) this.#sideReads().noteSides();
-    return this.#target;
+    const showsSides = (options as ReadOptions | undefined)?.conflicts;
+    return showsSides ? { ...this.#target, shownSides: this.#sideReads() } : this.#target;
   }
 
   #sideReads(): SideReads {

@@ -8,12 +8,15 @@ import type { ClientCallExecutor, ClientLibraryRequest } from '../requests/clien
 import { readResponseLines } from '../requests/response-lines.ts';
 import type { Doc, FindOptions, Found, ListOptions, Page, Query } from '../types/client-types.ts';
 import type { DocumentUpgrader } from './document-upgrader.ts';
+import type { SideReads } from './removal.ts';
 
 export interface DatabaseNameAndCallExecutor {
   readonly calls: ClientCallExecutor;
   readonly database: string;
   /** Present with the option `upgrade`. */
   readonly upgrader?: DocumentUpgrader | undefined;
+  /** Present for a list with the option `conflicts`, whose rows may show sides. */
+  readonly shownSides?: SideReads;
 }
 
 const pageDocuments = 200;
@@ -66,6 +69,7 @@ export async function* listRemoteDocuments<Body>(
       continue;
     }
     if (error) throw new RequestError(500, error, `The node cannot read "${id}".`, 'did_not_happen');
+    target.shownSides?.noteRow(doc);
     yield target.upgrader?.upgrade(doc) ?? doc;
     given += 1;
     // A list that the node limits is read to its end, which keeps the connection open.
@@ -134,6 +138,7 @@ export function findRemoteDocuments<Body>(
     };
     const { bookmark, docs } = await fetchQueryPage(target, { ...query, limit, after }, call);
     const upgrader = 'fields' in query && query.fields ? undefined : target.upgrader;
+    for (const doc of docs) target.shownSides?.noteRow(doc);
     const documents = docs.map((doc) => upgrader?.upgrade(doc) ?? doc);
     return { documents, next: docs.length < limit ? undefined : bookmark };
   }

@@ -24,6 +24,11 @@ export class SideReads {
     if (isFetched) this.#wholes = new WeakSet();
   }
 
+  /** A row of a query may lack its id, and the program may know the document all the same. */
+  noteRow(row: { readonly _id?: string; readonly _conflicts?: unknown } | undefined): void {
+    if (row?._conflicts) this.noteSides(row._id);
+  }
+
   /** Notes an object that the program gets as the document, and not as one of its sides. */
   noteWhole<Document extends object>(document: Document): Document {
     this.#wholes.add(document);

@@ -48,6 +48,7 @@ export async function* followRemoteQuery(
   function rowsOf(documents: readonly Stored[]): readonly LiveRow[] {
     const known = new Map(shown?.map(({ document, json }) => [json, document]));
     return documents.map((document) => {
+      target.shownSides?.noteRow(document);
       const json = calls.stringify(document);
       return { document: known.get(json) ?? upgrader?.upgrade(document) ?? document, json, id: document._id };
     });
