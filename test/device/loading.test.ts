@@ -100,6 +100,23 @@ it('waits for the documents of a wider selector, and not in the view that has th
   expect(await wide.get('n2')).toMatchObject({ n: 2 });
 });
 
+it('does not call a wider selector filled that is first opened offline', async () => {
+  const { world } = await nodeWith([1, 2].map((n) => ({ _id: `n${n}`, n })));
+  let isOnline = true;
+  const device = deviceWith({
+    fetch: (...call) => (isOnline ? world.fetch(...call) : Promise.reject(new Error('offline'))),
+  });
+  const narrow = device.database<Note>('notes', { selector: { n: 1 } });
+  await narrow.synced();
+  isOnline = false;
+  const wide = device.database<Note>('notes');
+  await expect.poll(() => wide.sync.state).toBe('offline');
+  expect([narrow.sync.isFilled, wide.sync.isFilled, wide.sync.isLoading]).toEqual([true, false, false]);
+  isOnline = true;
+  await wide.synced();
+  expect(wide.sync.isFilled).toBe(true);
+});
+
 it.for([1, 2, 3])('answers by id as the node would, in a first sync that never ends (seed %i)', async (seed) => {
   const random = new SeededRandom(seed);
   const { world, remote } = await nodeWith([...'abcd'].map((_id) => ({ _id })));

@@ -50,7 +50,11 @@ export function createDeviceDatabase<Body extends object>(
   database: OpenedDeviceDatabase<Body>,
   view: DeviceDatabaseView,
 ): DeviceDatabase<Body> & DatabaseFactsForHooks {
-  const presentStatus = () => ({ ...database.status(), isLoading: !database.isClosed && database.isLoading(view) });
+  const presentStatus = () => ({
+    ...database.status(),
+    isFilled: database.isFilled(view),
+    isLoading: !database.isClosed && database.isLoading(view),
+  });
   let status = presentStatus();
   let hasRequestedPersistence = false;
   let lastCheck: unknown;

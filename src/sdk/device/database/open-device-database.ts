@@ -304,7 +304,11 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     return isConnected && !hasSyncedSelectors(this.#facts, [this.#syncedSelectorText(selector)]);
   }
 
-  status(): Omit<SyncStatus<Body>, 'isLoading'> {
+  isFilled({ selector }: DeviceDatabaseView): boolean {
+    return hasSyncedSelectors(this.link.replica.pages.facts, [this.#syncedSelectorText(selector)]);
+  }
+
+  status(): Omit<SyncStatus<Body>, 'isFilled' | 'isLoading'> {
     const { replica } = this.link;
     const { node, state } = this.#loopStatus;
     const answered = new Set(this.#loopStatus.answered);
@@ -334,7 +338,6 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
       reason: replica.lost?.message ?? reason,
       isOutdated: state === 'outdated',
       node,
-      isFilled,
       unsent,
       delayed,
       refused,

@@ -182,7 +182,7 @@ export interface SyncStatus<Body> {
   readonly isOutdated: boolean;
   /** The URL of the node that answered last. */
   readonly node: string | undefined;
-  /** Whether the first sync has ended, now or at an earlier visit. */
+  /** Whether the first sync has ended, now or at an earlier visit. A wider selector has a first sync of its own. */
   readonly isFilled: boolean;
   /**
    * Whether a first sync, also that of a wider selector, can still bring documents. Until then a missing document may exist.
