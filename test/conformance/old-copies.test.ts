@@ -85,7 +85,7 @@ async function outgrow(name: string, id: string): Promise<string> {
   return revision;
 }
 
-async function runCommand(command: typeof runBackupCommand, name: string, ...flags: string[]): Promise<void> {
+async function runCommand(command: typeof runBackupCommand, name: string, ...flags: string[]): Promise<string> {
   const printing = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   vi.stubEnv('TERCET_ADMIN', 'root:secret');
   onTestFinished(() => {
@@ -94,6 +94,7 @@ async function runCommand(command: typeof runBackupCommand, name: string, ...fla
   });
   const code = await command([join(directory, name), '--url', cluster.urls[0]!, '--database', name, ...flags]);
   expect(code, printing.mock.calls.join()).toBe(0);
+  return printing.mock.calls.join();
 }
 
 function openPouch(name: string) {
@@ -160,7 +161,7 @@ describe.each(replicationStrategyNames)('in a %s database', (strategy) => {
     expect(await ok(`GET /${name}/busy?open_revs=all`)).toMatchObject([{ ok: { n: 1 } }]);
   });
 
-  it('a restore of an older backup brings a purged document back', async () => {
+  it('a restore of an older backup brings a purged document back, and names it', async () => {
     const name = await create(strategy);
     const { local, push } = openPouch(name);
     await local.put({ _id: 'a' });
@@ -168,7 +169,7 @@ describe.each(replicationStrategyNames)('in a %s database', (strategy) => {
     await runCommand(runBackupCommand, name);
     await purge(name, 'a');
     await expectIds(name, []);
-    await runCommand(runRestoreCommand, name);
+    expect(await runCommand(runRestoreCommand, name)).toContain('Back after a purge: "a"');
     await expectIds(name, ['a']);
   });
 

@@ -5,6 +5,7 @@ import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { freePorts } from '../network/ports.ts';
 import { refuseConditionalWrites, startS3Mock } from '../support/s3-mock.ts';
 import { waitUntil } from '../support/waiting.ts';
 import { openHarness, type TestNode, type TestProcess } from './harness.ts';
@@ -128,6 +129,15 @@ test('a target has one name however it is written, and the loss of its newest po
   await rm(join(target, 'points', '0000000002.manifest'));
   const text = expect.stringContaining(`${target} has lost its newest points`);
   expect(await tercet(source, 'backup', target, '--verify')).toEqual({ code: 1, text });
+  const verifyByVariable = async (url: string) => {
+    const command = harness.run(['backup', target, '--verify'], {
+      environment: { TERCET_URL: url, TERCET_ADMIN: admin },
+    });
+    return { code: await command.exited, text: command.output() };
+  };
+  expect(await verifyByVariable(source.url)).toEqual({ code: 1, text });
+  const lostNode = `http://127.0.0.1:${(await freePorts(1))[0]}`;
+  expect(await verifyByVariable(lostNode)).toEqual({ code: 0, text: expect.stringContaining('without a node') });
   expect(await tercet(source, 'backup', target)).toEqual({ code: 0, text });
   expect((await tercet(source, 'backup', `${target}/./`, '--forget')).code).toBe(0);
 });

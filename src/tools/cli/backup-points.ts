@@ -116,12 +116,25 @@ async function fetchClusterUuid(node: RunningNodeClient): Promise<string> {
   throw new NodeAdminRequestError(`${node.url} names no cluster, so it is no node: name one with --url.`);
 }
 
+/** Undefined without a node. The variable often stays set while its cluster is lost, which must not keep points from being verified. */
+async function targetsOfNamedNode({ node, progress, values }: CliCommandContext) {
+  if (values.has('url')) return fetchBackupTargets(node);
+  if (!process.env.TERCET_URL) return undefined;
+  return fetchBackupTargets(node).catch((error: unknown) => {
+    if (!(error instanceof NodeAdminRequestError)) throw error;
+    progress.print(`Warning: without a node, the loss of the newest points goes unnoticed. ${error.message}`);
+    return undefined;
+  });
+}
+
 async function verify(
   store: ObjectStore,
   openBucket: (location: string) => ObjectStore,
-  { node, progress, values }: CliCommandContext,
+  command: CliCommandContext,
 ): Promise<number> {
-  const known = values.has('url') ? await fetchBackupTargets(node) : [];
+  const { node, progress } = command;
+  const targets = await targetsOfNamedNode(command);
+  const known = targets ?? [];
   const result = await verifyPoints(store, { openBucket, progress });
   progress.clear();
   process.stdout.write(formatPointsVerification(result));
@@ -137,7 +150,7 @@ async function verify(
       if (!(error instanceof NodeAdminRequestError)) throw error;
       progress.print(`Warning: "tercet status" will not know of this result. ${error.message}`);
     });
-  if (isDamaged && !values.has('url'))
+  if (isDamaged && targets === undefined)
     progress.print('With --url, "tercet status" and the alerts learn of the damage.');
   if (loss !== undefined || isDamaged) return 1;
   return isCompletePoint(result.chains.at(-1)!.whole.at(-1)!) ? 0 : incompleteBackupExitCode;

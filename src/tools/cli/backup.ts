@@ -9,7 +9,7 @@ import type { BackupSummary } from '../backup/create/backup-collector.ts';
 import { backupWriteError, reportBackupCompleted, writeBackup } from '../backup/create/write-backup.ts';
 import { withRereadableBackupFile } from '../backup/format/backup-file.ts';
 import { verifyBackupFile } from '../backup/format/verify-file.ts';
-import { formatCount } from '../reporting/counts.ts';
+import { formatCountWithNoun } from '../reporting/counts.ts';
 import { runBackupOnPoints } from './backup-points.ts';
 import { nodeConnectionFlags } from './input/connection-flags.ts';
 import { type CliFlagTable, formatCommandHelp } from './input/flags.ts';
@@ -27,7 +27,7 @@ const pointFlags = {
   full: { help: 'Begin a new chain with a full point now, also after the points of a cluster that this one replaces.' },
   list: { help: 'Show the points, their gaps, and which are incomplete. It needs no node.' },
   verify: {
-    help: 'Read a FILE or all points as a restore does, with their attachments in a bucket. It needs no node.\nWith --url, it also finds out whether the newest points are gone, and tells status and alerts its result.',
+    help: 'Read a FILE or all points as a restore does, with their attachments in a bucket. It needs no node.\nWith --url or TERCET_URL, it also finds out whether the newest points are gone, and tells status and alerts its result.',
   },
   forget: { help: 'Make status, alerts and sweeps forget a TARGET that is gone for good. It deletes no point.' },
   ...s3Flags,
@@ -104,7 +104,7 @@ async function save({ node, operands: [file = ''], progress, values }: CliComman
   const write = (target: Writable) => writeBackup(node, { database, target, endsTarget: isFile, progress });
   const summary = await (isFile ? writeFileAtomically(file, write, backupWriteError, pathFor) : write(process.stdout));
   progress.print(
-    `${formatCount(summary.documents)} documents of ${formatCount(summary.databases)} databases are in ${isFile ? pathFor(summary) : 'the backup'}`,
+    `${formatCountWithNoun(summary.documents, 'document')} of ${formatCountWithNoun(summary.databases, 'database')} ${summary.documents === 1 ? 'is' : 'are'} in ${isFile ? pathFor(summary) : 'the backup'}`,
   );
   if (pathFor(summary) !== file && existsSync(file)) progress.print(`${file} stays as it was.`);
   const gaps = summary.gaps.formatWarnings();

@@ -2,6 +2,7 @@
 
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../../core/document/graph/tree-projection.ts';
+import type { PresentDocument } from '../../../storage/database/restored-content.ts';
 import { defaultDatabaseSettings } from '../../../storage/database/settings.ts';
 import { isDbLockedByRestore } from '../../../storage/database/unfinished-restores.ts';
 import {
@@ -177,6 +178,7 @@ export class DatabaseRestorer {
 
   async #restore(batch: readonly PendingDocument[]): Promise<void> {
     const before = this.#isNew ? undefined : await this.#keepWrittenAnew(batch, await this.#predictOutcomes(batch));
+    const purged = await this.#findPurged(batch.filter((_, at) => before?.[at]?.outcome === 'restored'));
     const revisions: PendingDocument[] = [];
     for (const [at, leaf] of batch.entries()) {
       const followsShown = before?.[at]?.outcome === 'restored' && hasLostAttachment(leaf);
@@ -202,7 +204,7 @@ export class DatabaseRestorer {
       // The tombstone of a merged branch is no leaf that the operator knows of.
       if (refusals[at] === undefined && looksLikeDerivedTombstone(document.revision as RevisionId)) continue;
       const staysDeleted = first?.outcome === 'restored' && after![at]!.outcome === 'deleted';
-      const outcome = staysDeleted ? 'deleted' : (first?.outcome ?? 'restored');
+      const outcome = staysDeleted ? 'deleted' : purged.has(document) ? 'unpurged' : (first?.outcome ?? 'restored');
       if (document.deleted || !document.isWinner) this.#tally.hiddenLeaves += 1;
       if (wanted === undefined) {
         const counted = this.#countOutcome(document.id, outcome, refusals[at]);
@@ -218,6 +220,21 @@ export class DatabaseRestorer {
     }
     for (const [at, refusal] of (await this.#writeSound(edits, 'edits')).entries())
       this.#tally.addExample(edits[at]!.id, this.#countOutcome(edits[at]!.id, edits[at]!.outcome, refusal));
+  }
+
+  /** A restore is the way to undo a purge by mistake. But a purge may be an erasure, so the operator has to hear of its return. */
+  async #findPurged(missing: readonly PendingDocument[]): Promise<ReadonlySet<PendingDocument>> {
+    const shown = missing.filter(({ deleted, isWinner }) => isWinner && !deleted);
+    if (!this.#isInUse || shown.length === 0) return new Set();
+    const states = await this.#requests.sendInHalves(shown, {
+      send: async (some) => {
+        const [ids, revs] = [some.map(({ id }) => id), some.map(({ revision }) => revision)];
+        const request = { ids, revs, since: this.#options.backupTimeMs };
+        return (await this.#requests.compare<{ readonly documents: PresentDocument[] }>(request)).documents;
+      },
+      onRowRefused: (_, error) => Promise.reject(error),
+    });
+    return new Set(shown.filter((_, at) => states[at]!.backed_up === 'purged'));
   }
 
   /** Withholds all leaves of such a document, unless the operator has asked to replace it. */

@@ -5,6 +5,7 @@
  *
  *     the database has            the backup has
  *     nothing, or 1-a             2-b after 1-a       restored
+ *     nothing, by a purge         2-b                 unpurged    restored and named; database-restorer.ts asks for purges
  *     2-b                         2-b                 unchanged
  *     3-c after 2-b               2-b                 newer       the newer one stays
  *     3-x deleted, after 2-b      2-b                 deleted     it stays deleted, unless asked otherwise
@@ -31,6 +32,7 @@ export type DocumentRestoreOutcome =
   | 'overwritten'
   | 'removed'
   | 'purged'
+  | 'unpurged'
   | 'conflict'
   | 'kept'
   | 'refused';

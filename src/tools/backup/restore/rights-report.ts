@@ -31,8 +31,7 @@ export class RestoreRightsReport {
     if (!id.startsWith(userDocumentIdPrefix)) return;
     const name = id.slice(userDocumentIdPrefix.length);
     if (outcome === 'revived') this.revivedAccounts.push(name);
-    else if (outcome === 'restored' || outcome === 'overwritten' || outcome === 'conflict')
-      this.changedAccounts.add(name);
+    else if (['restored', 'unpurged', 'overwritten', 'conflict'].includes(outcome)) this.changedAccounts.add(name);
   }
 
   /** The deletion of an account has taken it out of its shared databases, which a restore of `_users` alone does not read. */

@@ -19,6 +19,7 @@ const outcomeTexts: Readonly<Record<DocumentRestoreOutcome, string>> = {
   newer: 'newer there, and left so',
   deleted: 'deleted since, and left so (--revive brings them back)',
   purged: 'purged since, and left so (--revive brings them back)',
+  unpurged: 'restored although they were purged since: purge them again if they must stay erased',
   conflict: 'written anew since, or more often than _revs_limit: both versions are kept, as conflicts',
   kept: 'perhaps written anew since, and left so (--fast-forward applies the later changes of the backup)',
   refused: 'refused',
@@ -31,6 +32,7 @@ const exampleTitles: Readonly<Partial<Record<DocumentRestoreOutcome, string>>> =
   overwritten: 'Set back',
   removed: 'Deleted',
   purged: 'Purged',
+  unpurged: 'Back after a purge',
   conflict: 'In conflict',
   kept: 'Perhaps written anew',
 };
@@ -66,9 +68,9 @@ export class RestoreResultPrinter implements RestoreListener {
     this.#done += 1;
     for (const [outcome, count] of outcomeCounts)
       this.#outcomeCounts.set(outcome, (this.#outcomeCounts.get(outcome) ?? 0) + count);
-    // Only the operator can decide about a document that may have been written anew, so each run names it.
+    // Only the operator can decide about a document that was purged or may have been written anew, so each run names it.
     const changes = formatExamples(
-      new Map([...examples].filter(([outcome]) => this.#namesChanges || outcome === 'kept')),
+      new Map([...examples].filter(([outcome]) => this.#namesChanges || outcome === 'kept' || outcome === 'unpurged')),
     );
     if (changes.length > 0) this.#changed += 1;
     const isListed = changes.length > 0 && this.#changed <= listedChangedDatabasesMax;
