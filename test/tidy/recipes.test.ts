@@ -22,7 +22,7 @@ const files = [
 /** Its last step shows a node that takes writes alone. */
 const tutorial = 'docs/start/tutorial.md';
 
-const startsPeer = /--(peers|join)\b|TERCET_(PEERS|JOIN)\b|\b(peers|join)"?: |openTestCluster\(/;
+const startsPeer = /--(peers|join)\b|TERCET_(PEERS|JOIN)\b|\b(peers|join)"?: |openTestCluster\((?!{ nodes: 1\b)/;
 const namesRegion = /--region\b|TERCET_REGION\b|(?<!-)\bregion"?: /;
 const waitsForOneDisk = /\back\W+async\b|\bw"?(=|: ?)1\b/;
 
@@ -61,6 +61,7 @@ describe('a recipe with several nodes gives them a region, and waits for more th
 
   it.each([
     'tercet serve --admin admin:secret',
+    'await openTestCluster({ nodes: 1 });',
     'tercet serve --region main \\\n  --peers $peers',
     'export TERCET_REGION=main\ntercet serve --join http://n1:5984',
     'tercet serve --tls-cert n1.pem --peers $peers …',
