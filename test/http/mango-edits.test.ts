@@ -109,3 +109,13 @@ test.each(Object.entries(selectors))(
     await fc.assert(law, { numRuns: 25, endOnFailure: true });
   },
 );
+
+test('a query warns when its index has left out a document whose key is too long', async () => {
+  const { ask, save } = await fill(
+    ids.map(() => 1),
+    selectors['one range'],
+  );
+  expect((await ask()).json.warning).toBeUndefined();
+  await save([{ _id: 'long', n: 'x'.repeat(40_000), wanted: true }]);
+  expect((await ask()).json.warning).toMatch(/may lack documents: .* has left out "long", .* more than 32768 bytes/);
+});

@@ -243,6 +243,7 @@ export class IndexManager implements IndexService {
     };
     return {
       rowCount: state.rowCount,
+      lastFailure: state.lastFailure,
       sequence: database.feed.sequenceAt(state.at?.place ?? 0),
       rows: (query) => {
         const first = async (index: number) => {

@@ -60,7 +60,7 @@ export async function prepareFind(
   const missingIndexes = await suggestCreateMangoIndexRequests(database.name, request, plan);
   const writeTo = async (sink: FindAnswerSink) => {
     const counts: MangoExecutionStats = { keys: 0, documents: 0, quorumDocuments: 0 };
-    const execution = { caller, database, request, counts };
+    const execution = { caller, database, request, counts, indexGaps: new Set<string>() };
     sink.text('{"docs":[');
     const { last, results } = await writeResults(sink, execution, plan);
     const bookmark = last === undefined ? request.bookmarkText : encodePaginationBookmark(last);
@@ -75,7 +75,8 @@ export async function prepareFind(
       };
       sink.text(`,\n"execution_stats":${JSON.stringify(stats)}`);
     }
-    const warning = warningsOf(request, plan, (counts.documents + counts.quorumDocuments) / Math.max(1, results));
+    const readForEach = (counts.documents + counts.quorumDocuments) / Math.max(1, results);
+    const warning = [...warningsOf(request, plan, readForEach), ...execution.indexGaps].join('\n');
     if (warning !== '') sink.text(`,\n"warning":${JSON.stringify(warning)}`);
     if (missingIndexes.length > 0) sink.text(`,\n"missing_indexes":${JSON.stringify(missingIndexes)}`);
     if (live) sink.text(`,\n"live":${JSON.stringify(live(plan))}`);
@@ -160,8 +161,8 @@ function foundDocument(outcome: DocumentReadOutcome): DocumentRevision | undefin
 }
 
 /** Clients compare these texts, so they are CouchDB's. */
-function warningsOf({ wanted: { useIndex } }: MangoFindRequest, plan: QueryPlan, readForEach: number): string {
-  if (plan.kind === 'nothing') return '';
+function warningsOf({ wanted: { useIndex } }: MangoFindRequest, plan: QueryPlan, readForEach: number): string[] {
+  if (plan.kind === 'nothing') return [];
   const warnings: string[] = [];
   if (useIndex !== undefined && !planUsesNamedIndex(plan, useIndex)) {
     const why =
@@ -179,5 +180,5 @@ function warningsOf({ wanted: { useIndex } }: MangoFindRequest, plan: QueryPlan,
         'Consider adding a more specific index to improve this.',
     );
   }
-  return warnings.join('\n');
+  return warnings;
 }

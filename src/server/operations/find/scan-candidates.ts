@@ -36,6 +36,8 @@ export interface MangoQueryExecution {
   readonly database: Database;
   readonly request: MangoFindRequest;
   readonly counts: MangoExecutionStats;
+  /** A warning for each index in use that has left a document out. */
+  readonly indexGaps: Set<string>;
 }
 
 /** A list may be empty, so that the caller can let other requests run. */
@@ -182,13 +184,21 @@ async function* rowsOfUnion(
 }
 
 /** @throws TercetError the error that keeps the index from being built */
-function openIndex({ database, caller, request }: MangoQueryExecution, index: MangoIndex): Promise<IndexSnapshot> {
+async function openIndex(execution: MangoQueryExecution, index: MangoIndex): Promise<IndexSnapshot> {
+  const { caller, database, indexGaps, request } = execution;
   const { indexes } = caller.services;
   if (indexes === undefined) throw failure('service_unavailable', 'This node has no indexes.');
   const design = cachedIndexDefinitionsOf(database, index.design);
   const requester = caller.principal.isAdmin ? undefined : caller.tenant;
-  return indexes.open(database, mangoIndexDefinitionOf(index), request.update ? 'true' : 'false', {
+  const snapshot = await indexes.open(database, mangoIndexDefinitionOf(index), request.update ? 'true' : 'false', {
     requester,
     design,
   });
+  if (snapshot.lastFailure !== undefined) {
+    const { id, reason } = snapshot.lastFailure;
+    indexGaps.add(
+      `The result may lack documents: the index ${index.name} has left out ${JSON.stringify(id)}, because ${reason}.`,
+    );
+  }
+  return snapshot;
 }
