@@ -46,6 +46,7 @@ const earlierCluster: SetUp = async (harness) => {
 
 testPages({
   'docs/start/choosing.md': threeNodes,
+  'docs/concepts/guarantees.md': threeNodes,
   'docs/concepts/single-leader.md': threeNodes,
   'docs/concepts/multi-leader.md': threeNodes,
   'docs/concepts/leaderless.md': threeNodes,

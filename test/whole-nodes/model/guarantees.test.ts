@@ -1,5 +1,5 @@
 /**
- * The pages of guarantees and of known defects say the same as the model. Each item of their lists is a guarantee or a loss, and ends with its checks:
+ * The pages of guarantees and of known defects say the same as the model. Each item of their lists, and each row of the tables of losses, ends with its checks:
  *
  *     - An index gives the same result as a scan (`indexes equal a scan`, `test/scenarios/indexes.test.ts`).
  */
@@ -14,13 +14,15 @@ const read = (path: string) => readFileSync(urlOf(path), 'utf8');
 const isPath = (check: string) => check.includes('/');
 
 function checksOf(item: string): readonly string[] {
-  const list = /\((`[^`]+`(?:, `[^`]+`)*)\)\.$/.exec(item.replace(/\s+/g, ' '))?.[1];
+  const list = /(?:\(|\| )(`[^`]+`(?:, `[^`]+`)*)(?:\)\.| \|)$/.exec(item.replace(/\s+/g, ' '))?.[1];
   return list?.slice(1, -1).split('`, `') ?? [];
 }
 
 describe('the manual', () => {
   const pages = ['guarantees', 'known-defects'].map((name) => read(`docs/concepts/${name}.md`));
-  const items = pages.join('\n').match(/^- .*(\n {2}.*)*/gm) ?? [];
+  const text = pages.join('\n');
+  const losses = text.match(/(?<=\| Checks \|\n.*\n(\|.*\n)*)\|.*/g) ?? [];
+  const items = [...(text.match(/^- .*(\n {2}.*)*/gm) ?? []), ...losses];
   const checks = items.flatMap(checksOf);
   const ofModel: readonly string[] = [...laws, ...excuses];
 
