@@ -1,7 +1,7 @@
 /** The site that `npm run docs` builds, as a reader uses it. The build itself checks the links. */
 
 import { execFile } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { globSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Browser } from 'playwright-core';
@@ -13,6 +13,7 @@ import { isLong, onlyInLongRuns } from '../runner/cases.ts';
 const site = join(root, 'dist/site');
 const origin = 'http://127.0.0.1';
 const fileOf = ({ pathname }: URL) => join(site, decodeURI(pathname).replace(/\/$/, '/index.html'));
+const manualPages = globSync('docs/{start,concepts,apps,operating,reference}/*.md', { cwd: root });
 const lettersOf = (text: string) => text.replace(/[^a-z]/gi, '');
 
 // skip: it installs the site's packages, and builds for three minutes.
@@ -35,6 +36,13 @@ describe.skipIf(!isLong)(`the site (${onlyInLongRuns})`, () => {
     return page;
   }
 
+  async function search(words: string) {
+    const page = await open('/');
+    await page.getByRole('button', { name: 'Search' }).click();
+    await page.getByRole('searchbox').fill(words);
+    return page;
+  }
+
   it.each(readdirSync(join(root, 'api')))('has every name and comment of api/%s in its reference', (name) => {
     const html = readFileSync(join(site, 'api', name.replace('.md', '.html')), 'utf8');
     const shown = lettersOf(html.replace(/<[^>]*>|&#?\w+;/g, ''));
@@ -51,12 +59,20 @@ describe.skipIf(!isLong)(`the site (${onlyInLongRuns})`, () => {
   it.each(['Merkle tree', 'hinted handoff', 'CRDT', 'split brain', 'backpressure', 'pagination', 'openDevice'])(
     'finds %s',
     async (words) => {
-      const page = await open('/');
-      await page.getByRole('button', { name: 'Search' }).click();
-      await page.getByRole('searchbox').fill(words);
+      const page = await search(words);
       await page.getByRole('option').filter({ hasText: words }).first().waitFor();
     },
   );
+
+  it.each(manualPages)('finds %s by its title', async (path) => {
+    const [, title = ''] = /^# (.*)/.exec(readFileSync(join(root, path), 'utf8'))!;
+    const page = await search(title.replaceAll('`', ''));
+    await page
+      .locator(`[role=option] a[href*="/${path.replace(/\.md$/, '')}"]`)
+      .first()
+      .waitFor();
+    await page.context().close();
+  });
 
   it('plays a scenario that a page links to, without a node', async () => {
     const page = await open('/docs/concepts/ddia.html');

@@ -8,7 +8,7 @@ import { ackParameterNames } from '../../src/server/http/input/ack-parameters.ts
 import { leaderlessParameterNames } from '../../src/server/http/input/leaderless-parameters.ts';
 import { httpRoutes } from '../../src/server/http/routes.ts';
 import { serveSettingFlags } from '../../src/tools/cli/input/serve-options.ts';
-import { testFiles } from '../runner/source-files.ts';
+import { sourceFiles, testFiles } from '../runner/source-files.ts';
 import { deadLinks, linksIn, withoutCodeBlocks } from './page-links.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -76,6 +76,15 @@ describe('the manual', () => {
   it('lists every page in docs/README.md', () => {
     const listed = linksOf('docs/README.md').map((target) => posix.join('docs', target));
     expect(manual.filter((page) => !listed.includes(page))).toEqual(['docs/README.md']);
+  });
+
+  it('begins each guide with an example, and a test reads that page', () => {
+    // These pages begin with a picture, or are lists.
+    const withoutCode = /\/(console|laboratory|ddia|ddia\.ko|known-defects)\.md$/;
+    const guides = manual.filter((page) => /^docs\/(?!reference)\w+\//.test(page) && !withoutCode.test(page));
+    const tests = sourceFiles('test/').map(read).join('\n');
+    const beginsWithExample = (page: string) => /^(.*\n){1,17} *```/.test(read(page));
+    expect(guides.filter((page) => !beginsWithExample(page) || !tests.includes(`'${page}'`))).toEqual([]);
   });
 });
 
