@@ -6,6 +6,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, type TestContext, test } from 'vitest';
 import { type OpenOptions, openNode, type S3Options, type TercetNode } from '../../src/node.ts';
+import { replaceClusterNode } from '../../src/tools/admin/cluster-members.ts';
+import { createRunningNodeClient } from '../../src/tools/admin/running-node-client.ts';
+import { createCliProgressReporter } from '../../src/tools/reporting/progress.ts';
 import { freePorts } from '../network/ports.ts';
 import { type S3Mock, type S3MockFault, startS3Mock } from '../support/s3-mock.ts';
 import { create, openNodes, until } from './linked-nodes.ts';
@@ -277,6 +280,20 @@ test('a node without the bucket, or with another one, says so and answers 503', 
     expect((await bucketOf(node)).state).toBe('unconfigured');
     await node.close();
   }
+});
+
+test('a node is not replaced by one without the bucket', async (context) => {
+  const { options } = await openBucket(context);
+  const cluster = { secret: 's'.repeat(32), listen: '127.0.0.1:0' };
+  const first = await open(context, { ...options, ...cluster, name: 'n1' });
+  await untilState(first, 'active');
+  const second = await openNode({ ...cluster, name: 'n2', join: first.url, memory: true, logLevel: 'silent' });
+  context.onTestFinished(() => second.close());
+  const progress = createCliProgressReporter({ write: () => true }, Date.now);
+  await expect(
+    replaceClusterNode(createRunningNodeClient(first.url), { name: 'n1', by: 'n2', url: second.url }, progress),
+  ).rejects.toThrow(/n1 stays a member.* start it with --attachments s3:\/\/bucket\/app/);
+  expect((await ask(second, 'GET /_cluster/nodes')).json.nodes).toHaveLength(2);
 });
 
 test('a node that looks into another store answers 503, and reports no damage', async (context) => {

@@ -146,7 +146,7 @@ describe.each<[string, Refuse]>([
       () => [isVoter(), listing('learner'), isVoter(), listing('voter')],
     ],
   ] as const)('`tercet node replace` %s', async ([, promotion], { onTestFinished }) => {
-    const answers = [listing('learner'), ...promotion(), Response.json({})];
+    const answers = [listing('learner'), ...promotion(), listing('voter'), Response.json({})];
     const { close, url } = await serve(async () => answers.shift()!);
     onTestFinished(() => void close());
     const progress = createCliProgressReporter({ write: () => true }, Date.now);

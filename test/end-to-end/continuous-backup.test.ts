@@ -142,6 +142,17 @@ test('a target has one name however it is written, and the loss of its newest po
   expect((await tercet(source, 'backup', `${target}/./`, '--forget')).code).toBe(0);
 });
 
+test('a continuous backup that starts while its node is down waits for it', async () => {
+  const node = await harness.startNode({ flags: ['--admin', admin] });
+  await node.stop();
+  const command = start(node, 'backup', await harness.temporaryDirectory(), '--every', '1m');
+  await nextLine(command, /The backup waits for that node/);
+  await Promise.all([nextLine(command, /full point/), node.start()]);
+  command.child.kill();
+  expect(await command.exited).toBe(0);
+  await node.kill();
+});
+
 test('a wrong password ends a continuous backup at its start, and points need a directory', async () => {
   const directory = await harness.temporaryDirectory();
   expect(

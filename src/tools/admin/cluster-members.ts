@@ -4,6 +4,7 @@
  * waits for.
  */
 
+import type { ClusterOverview } from '../../core/overview/overview.ts';
 import type { RemovalPlanResponse } from '../../core/overview/status-responses.ts';
 import type { CliProgressReporter } from '../reporting/progress.ts';
 import { NodeAdminRequestError, type RunningNodeClient, retryNodeRequestWhile } from './running-node-client.ts';
@@ -131,7 +132,21 @@ export async function replaceClusterNode(
   const promoted = kind === 'voter' ? undefined : await promoteSuccessor(node, { by, name }, progress);
   progress.print(`${by} is a voter`);
   if (promoted?.warning !== undefined) progress.print(promoted.warning);
+  await requireBucketAtSuccessor(node, { by, name });
   return requestNodeRemoval(node, { name, waits: true, isForced: false }, progress);
+}
+
+/** A node learns of its cluster's bucket from the log, so it can tell only once it has caught up. */
+async function requireBucketAtSuccessor(
+  node: RunningNodeClient,
+  { by, name }: Readonly<Record<'name' | 'by', string>>,
+) {
+  const { nodes } = await node.json<ClusterOverview>('GET', '/_cluster/overview', { timeoutMs: changeTimeoutMs });
+  const bucket = nodes.find((each) => each.name === by)?.health?.bucket;
+  if (bucket?.state !== 'unconfigured') return;
+  throw new NodeAdminRequestError(
+    `${by} cannot read large attachments, so ${name} stays a member. ${bucket.problem} Then run this command again.`,
+  );
 }
 
 /** The leader answers 409 if an attempt with an unknown outcome has succeeded. A follower may list a learner for another moment. */
@@ -193,7 +208,7 @@ function retryChange<Result>(
 ): Promise<Result> {
   return retryNodeRequestWhile(change, ({ answer }) => {
     if (answer === undefined || !shouldRetry(answer)) return false;
-    progress.show(answer.reason.replace(' Nothing was changed; ask again.', ''));
+    progress.show(answer.reason.replace(/ Nothing was changed; ask again\.|: try again when it has caught up\./, ''));
     return true;
   }).finally(() => progress.clear());
 }

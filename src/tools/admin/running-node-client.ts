@@ -34,10 +34,13 @@ export class NodeAdminRequestError extends Error {
   override readonly name = 'NodeAdminRequestError';
   /** The error that the node answered, in the words of its API; undefined when it did not answer. */
   readonly answer: Pick<RequestError, 'status' | 'error' | 'reason' | 'subcode'> | undefined;
+  /** Nothing has answered at the address. Another server, or a wrong certificate, is an answer. */
+  readonly isUnreachable: boolean;
 
-  constructor(message: string, answer?: NodeAdminRequestError['answer']) {
+  constructor(message: string, answer?: NodeAdminRequestError['answer'], { isUnreachable = false } = {}) {
     super(message);
     this.answer = answer;
+    this.isUnreachable = isUnreachable;
   }
 
   get status(): number | undefined {
@@ -116,7 +119,8 @@ function toRunningNodeError(error: unknown, url: string): unknown {
   const untrusted = explainTlsError(error.cause);
   if (untrusted !== undefined) return new NodeAdminRequestError(`No TLS with ${url}: ${untrusted}.`);
   const cause = isTimeout ? 'it does not answer' : ((error.cause as Error | undefined)?.message ?? error.message);
-  return new NodeAdminRequestError(`Cannot reach a node at ${url} (${cause}): name another one with --url.`);
+  const message = `Cannot reach a node at ${url} (${cause}): name another one with --url.`;
+  return new NodeAdminRequestError(message, undefined, { isUnreachable: true });
 }
 
 function formatRefusal({ reason, status, subcode }: RequestError, url: string): string {

@@ -7,7 +7,7 @@ import { systemRandom } from '../../core/runtime/system-random.ts';
 import type { BackupTarget } from '../../storage/database/backup-targets.ts';
 import { type ObjectStore, ObjectStoreError } from '../../storage/objects/object-store.ts';
 import { openObjectStore } from '../../storage/objects/open-object-store.ts';
-import { NodeAdminRequestError, type RunningNodeClient } from '../admin/running-node-client.ts';
+import { NodeAdminRequestError, type RunningNodeClient, retryNodeRequestWhile } from '../admin/running-node-client.ts';
 import { fetchBackupTargets, forgetBackupTarget, reportBackupVerification } from '../backup/capture/known-targets.ts';
 import { createPointCapturer } from '../backup/capture/point-capturer.ts';
 import { backupRequestTimeoutMs } from '../backup/create/backup-collector.ts';
@@ -16,6 +16,7 @@ import { listPoints } from '../backup/points/list-points.ts';
 import { isCompletePoint } from '../backup/points/manifest.ts';
 import { AnotherPointWriterError } from '../backup/points/point-writer.ts';
 import { verifyPoints } from '../backup/points/verify-points.ts';
+import type { CliProgressReporter } from '../reporting/progress.ts';
 import { parseDurationFlag } from './input/durations.ts';
 import type { CliFlagValues } from './input/flags.ts';
 import { onShutdownSignal } from './input/process-signals.ts';
@@ -66,7 +67,7 @@ async function addPoints(store: ObjectStore, { node, progress, values }: CliComm
       stop.abort();
     });
   try {
-    const cluster = await fetchClusterUuid(node);
+    const cluster = await (everyMs === undefined ? fetchClusterUuid(node) : awaitClusterUuid(node, progress, signal));
     // Points are also made without a leader. A node that cannot give them says why at the first one.
     const known = await fetchBackupTargets(node).catch((error: unknown) =>
       error instanceof NodeAdminRequestError ? [] : Promise.reject(error),
@@ -108,6 +109,23 @@ async function forget({ node, operands: [target = ''], progress }: CliCommandCon
 function durationOf(values: CliFlagValues, flag: string): number | undefined {
   const text = values.get(flag)?.[0];
   return text === undefined ? undefined : parseDurationFlag(flag, text);
+}
+
+/** A lasting command may start while its node restarts, and knows no other node yet. Nobody would notice if it ended. */
+function awaitClusterUuid(
+  node: RunningNodeClient,
+  progress: CliProgressReporter,
+  signal: AbortSignal,
+): Promise<string> {
+  let hasWarned = false;
+  return retryNodeRequestWhile(
+    () => fetchClusterUuid(node),
+    ({ isUnreachable, message }) => {
+      if (isUnreachable && !hasWarned) progress.print(`${message} The backup waits for that node.`);
+      hasWarned = true;
+      return isUnreachable && !signal.aborted;
+    },
+  );
 }
 
 async function fetchClusterUuid(node: RunningNodeClient): Promise<string> {

@@ -115,6 +115,7 @@ async function rebuild(command: CliCommandContext): Promise<number> {
     differences.length === 0 ? '' : ', but differs from the point as named above',
   ].join('');
   if (code !== 0) progress.print('The new point is incomplete. The next one mends that when all nodes answer.');
+  progress.print('If you have erased documents or accounts after the point, they are back: erase them again.');
   progress.print(
     `The cluster is rebuilt${limits}. It expects points in ${store.location}, so start "tercet backup" again.`,
   );

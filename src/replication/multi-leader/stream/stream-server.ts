@@ -109,7 +109,8 @@ export class MultiLeaderStreamServer implements LifecycleComponent {
     isOldest: boolean,
   ): Promise<MultiLeaderStreamResponse<'streamUpdates'>> {
     // A reader that has just started may not have heard of the region. It would miss its checkpoints, and compare every database.
-    if (expectsNoRegion === true && this.#context.hasRegion()) throw new PeerRequestRefusal('it is in a region');
+    if (expectsNoRegion === true && this.#context.hasRegion())
+      throw new PeerRequestRefusal('it has entered a region, and the asking node has not heard of that yet');
     if (mayWait && !this.#changed.hasChangesSince(known)) await this.#nextChange();
     if (!this.#context.isCurrent()) throw new PeerRequestRefusal('its region has no leader');
     const { databases: changed, hasMore, position } = this.#changed.since(known, databasesPerUpdateMax);

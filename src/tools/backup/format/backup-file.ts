@@ -67,7 +67,9 @@ export async function* readBackupFileLines(file: RereadableBackupFile): AsyncGen
     const code = systemErrorCodeOf(error);
     if (code === undefined) throw error;
     if (!code.startsWith('Z_')) unreadable(error as Error);
-    throw new OptionsError('The backup is damaged or incomplete: it was interrupted. Use another one.');
+    throw new OptionsError(
+      'The backup is damaged or incomplete: it was interrupted, or changed since. Use another one.',
+    );
   } finally {
     source.destroy();
   }

@@ -207,7 +207,11 @@ export class DatabaseRestorer {
       const outcome = staysDeleted ? 'deleted' : purged.has(document) ? 'unpurged' : (first?.outcome ?? 'restored');
       if (document.deleted || !document.isWinner) this.#tally.hiddenLeaves += 1;
       if (wanted === undefined) {
-        const counted = this.#countOutcome(document.id, outcome, refusals[at]);
+        // The tombstone of an account that the cluster never had changes nobody's login.
+        const isUnseen = document.deleted && first?.present === undefined;
+        const counted = isUnseen
+          ? this.#tally.count(document.id, outcome, refusals[at])
+          : this.#countOutcome(document.id, outcome, refusals[at]);
         if (edits.at(-1)?.id !== document.id) this.#addExample(document, counted, first?.present);
       } else
         edits.push({
