@@ -104,7 +104,8 @@ describe.each(['last-write-wins', 'merge', 'text'] as const)(
       await fc.assert(
         fc.property(story, async (steps) => {
           const nodes = await Promise.all(names.map((name) => openNode(name, resolver)));
-          for (const node of nodes) await node.insert([root]);
+          // A save that changes nothing has the time of its parent, so the root needs one.
+          for (const node of nodes) await node.insert([stamped(root, Date.now() - 1_000)]);
           for (const step of steps) {
             if (Array.isArray(step)) await exchange(nodes, step);
             else {
@@ -123,7 +124,7 @@ describe.each(['last-write-wins', 'merge', 'text'] as const)(
           const isTimed = steps.every((step) => !Array.isArray(step) || step.every(({ isTree }) => !isTree));
           if (resolver === 'last-write-wins' && isTimed) expect(nodes[0]!.openConflicts()).toBe(0);
         }),
-        { numRuns: 25 },
+        { numRuns: sizeOfRun(25, 500) },
       );
     });
 
