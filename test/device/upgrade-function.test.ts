@@ -19,10 +19,10 @@ it('each kind of database has the upgrade of its own definition', () => {
 });
 
 describe.each(['device', 'client'])('a %s with the option app', (kind) => {
-  async function notesWith(upgrade: (item: Doc<Item>) => unknown, fields = {}) {
+  async function notesWith(upgrade: (item: Doc<Item>) => unknown, fields = {}, more = {}) {
     const world = await LoneNode.withNotes({ fields: { '*': 'latest' } });
     const remote = world.client.database<Item>('notes');
-    await remote.attach(await remote.put({ _id: 'a', name: 'milk' }), 'photo', new Blob(['content']));
+    await remote.attach(await remote.put({ _id: 'a', name: 'milk', ...more }), 'photo', new Blob(['content']));
     const app = defineApp({ name: 'shop', databases: { notes: define<Item>({ fields, upgrade: upgrade as never }) } });
     const device = kind === 'device' ? world.phone('notes', { app }).device : undefined;
     await device?.database('notes').synced();
@@ -63,6 +63,18 @@ describe.each(['device', 'client'])('a %s with the option app', (kind) => {
     await expect(edit()).rejects.toThrow('Add {"name -> title":"conflict"} to `fields`');
     expect(await stored()).toEqual(before);
     expect(await notes.get('a')).toMatchObject({ title: 'milk' });
+  });
+
+  it('offers a rule with `*` for a move inside the items of a map', async () => {
+    type Notes = Record<string, { text?: string; body?: string }>;
+    const upgrade = ({ notes, ...item }: Item & { notes?: Notes }) => {
+      const items = Object.entries(notes ?? {}).map(([id, { text, body }]) => [id, { body: text ?? body }]);
+      return { ...item, notes: Object.fromEntries(items) };
+    };
+    const stored = { notes: { n1: { text: 'cold' } } };
+    const rule = 'notes.*.text -> notes.*.body';
+    await expect((await notesWith(upgrade, {}, stored)).edit()).rejects.toThrow(`write the rule as "${rule}"`);
+    await (await notesWith(upgrade, { [rule]: 'conflict' }, stored)).edit();
   });
 
   it("finds the upgrade of the users' databases under their prefix", async () => {

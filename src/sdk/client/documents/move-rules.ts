@@ -50,5 +50,14 @@ export function requireMoveRules(moved: readonly FoundMove[], definition: Upgrad
   if (missing.length === 0) return;
   const rules = JSON.stringify(rulesFor(missing.map(asDeclared)));
   const reason = `The config file has no rule for a field that \`upgrade\` moves, so an old app could hide an edit. Add ${rules} to \`fields\`, push, and publish the app again.`;
-  throw invalidCallError(reason, 'not_upgraded');
+  throw invalidCallError(reason + adviceForMaps(asDeclared(missing[0]!)), 'not_upgraded');
+}
+
+/** One document cannot tell whether `n1` in `notes.n1.text` is a field or an id, and a rule for each id would never end. */
+function adviceForMaps({ from, to }: DeclaredMove): string {
+  const at = from.findIndex((name, depth) => name !== to[depth]) - 1;
+  if (at < 1) return '';
+  const starred = (path: readonly string[]) => path.map((name, depth) => (depth === at ? '*' : name));
+  const rule = formatDeclaredMove({ from: starred(from), to: starred(to) });
+  return ` If "${from[at]}" is a key of a map, write the rule as ${JSON.stringify(rule)}, which covers all keys.`;
 }

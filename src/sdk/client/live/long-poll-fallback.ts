@@ -79,7 +79,7 @@ export class LongPollFallback {
     let timer: ReturnType<typeof setTimeout> | undefined;
     const after = (ms: number, step: () => void) => {
       clearTimeout(timer);
-      if (!signal.aborted) timer = setTimeout(step, ms);
+      if (!signal.aborted) timer = setTimeout(step, Math.max(0, ms));
     };
     const watchSilence = () => {
       if (isPoll) return clearTimeout(timer);

@@ -35,6 +35,8 @@ function sentencesOf(outcome: RestoreRightsReport['databases'][number]): string[
   if (kind === 'missing')
     return [`${database} of ${outcome.people.join(', ')} is missing: restore it with --database.`];
   if (kind === 'kept') return differencesOf(outcome);
+  // Its `_security` has no members, but each person reaches only their own account.
+  if (database === '_users' && kind === 'given' && isPublicDatabase(outcome.now)) return [];
   const access = formatAccess(kind === 'closed' ? outcome.backedUp : outcome.now);
   if (access === '') return [];
   if (kind === 'given') return [`${database} has the rights of the backup: ${access}.`];
