@@ -227,7 +227,9 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   // The stored databases, and then the logs, which apply their entries to them.
   const guards = await openReadinessAndDbDropGuards({ ...base, cluster, region, leaderless, peers: peerNames });
   const { drops, keepsDropped, moving, readiness } = guards;
-  const gate = openLeavingNodeWriteGate(store, clock);
+  const gate = openLeavingNodeWriteGate(store, clock, (err) =>
+    log.warn({ err }, 'the note about a removal stays as it is'),
+  );
   await openStoredDatabases(
     databases,
     {

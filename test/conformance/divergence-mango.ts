@@ -73,8 +73,8 @@ export function mangoChecks({ newDatabase, request }: Tools): Readonly<Record<st
       await request('PUT', `${path}/d`, { kind: 'ü' });
       const search = async ($regex: string) => (await find(path, { selector: { kind: { $regex } } })).json;
       expect((await search('(?i)^Ü$')).docs).toMatchObject([{ _id: 'd' }]);
-      await request('PUT', `${path}/long`, { kind: `${'a long note '.repeat(20_000)}needle` });
-      expect((await search('needle')).docs).toMatchObject([{ _id: 'long' }]);
+      await request('PUT', `${path}/long`, { kind: `${'a long note '.repeat(200_000)}needle` });
+      expect((await search('.{0,200}needle')).docs).toMatchObject([{ _id: 'long' }]);
       expect((await search('(t)\\1')).reason).toContain('\\1 is not offered');
     },
     'selector-validations': async () => {

@@ -117,5 +117,5 @@ test('a query warns when its index has left out a document whose key is too long
   );
   expect((await ask()).json.warning).toBeUndefined();
   await save([{ _id: 'long', n: 'x'.repeat(40_000), wanted: true }]);
-  expect((await ask()).json.warning).toMatch(/may lack documents: .* has left out "long", .* more than 32768 bytes/);
+  expect((await ask()).json.warning).toMatch(/has left out documents .* too long, such as "long"/);
 });

@@ -22,6 +22,8 @@ import {
 
 /** Most instructions and character ranges together: this limits the work for each character of the text. */
 const programWeightMax = 1_000;
+/** A longer text repays the making of an automaton, which serves only that text. */
+const plainTextLengthMax = 65_536;
 
 /** The repetitions of a set share one test, which keeps its last result. So a character is looked up once for each set. */
 interface SetTest {
@@ -56,7 +58,17 @@ interface Program {
 export function compileRegex(pattern: string, work = { steps: 0 }): (text: string) => boolean {
   const program = programOf(parseRegex(pattern), { isBackwards: false, total: { weight: 0, tests: new Map() } });
   work.steps += program.total.weight;
-  return (text) => search(program, text, () => true);
+  const mayCache = !hasLookAround(program);
+  return (text) => {
+    const automaton =
+      mayCache && text.length > plainTextLengthMax ? new LazyAutomaton(program.instructions) : undefined;
+    return automaton?.matches(text) ?? search(program, text, () => true);
+  };
+}
+
+/** A look-around depends on the whole text, so no automaton can remember where a character leads. */
+function hasLookAround({ instructions }: Program): boolean {
+  return instructions.some(({ kind }) => kind === 'look');
 }
 
 /**
@@ -65,8 +77,7 @@ export function compileRegex(pattern: string, work = { steps: 0 }): (text: strin
  */
 export function compileCachingRegex(pattern: string): (text: string) => boolean {
   const program = programOf(parseRegex(pattern), { isBackwards: false, total: { weight: 0, tests: new Map() } });
-  // A look-around depends on the whole text.
-  if (program.instructions.some(({ kind }) => kind === 'look')) return compileRegex(pattern);
+  if (hasLookAround(program)) return compileRegex(pattern);
   const automaton = new LazyAutomaton(program.instructions);
   const start = startOf(program);
   return (text) => start.test(text) && (automaton.matches(text) ?? search(program, text, () => true));

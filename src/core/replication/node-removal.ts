@@ -261,7 +261,8 @@ export class LeavingNodeWriteGate {
 
   /** The node stores these before it answers, and closes the gate with them again after a restart. */
   get closings(): readonly { readonly attempt: string | undefined; readonly forMs: number }[] {
-    return [...this.#closedUntil].map(([attempt, until]) => ({ attempt, forMs: until - this.#now() }));
+    const all = [...this.#closedUntil].map(([attempt, until]) => ({ attempt, forMs: until - this.#now() }));
+    return all.filter(({ forMs }) => forMs > 0);
   }
 
   close(attempt: string | undefined, forMs = leavingNodeWriteBlockMs): void {

@@ -3,6 +3,7 @@ import { failure } from '../../core/errors/errors.ts';
 import { type LeavingNodeWriteGate, leavingNodeWriteBlockMs } from '../../core/replication/node-removal.ts';
 import { systemClock } from '../../core/runtime/system-clock.ts';
 import { systemRandom } from '../../core/runtime/system-random.ts';
+import { leavingNodeGateKey } from '../../storage/store/keys.ts';
 import { createMemoryStore } from '../../storage/store/memory-store.ts';
 import { PeerInbox } from '../peers/inbox.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
@@ -88,7 +89,10 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
         },
       },
     };
-    const [progress, gate] = [new PullFromPeersProgress(context), openLeavingNodeWriteGate(store, clock)];
+    const [progress, gate] = [
+      new PullFromPeersProgress(context),
+      openLeavingNodeWriteGate(store, clock, (error) => expect.unreachable(String(error))),
+    ];
     nodes.set(self, {
       progress,
       gate,
@@ -164,10 +168,19 @@ test('it stores its live texts before it closes its gate, and stays if it cannot
 });
 
 test('it takes no writes after a restart during the change of members, until its time is over', async () => {
-  const { clock, remove, start } = cluster({ n2: 9_000, n3: 9_000 });
+  const { clock, remove, start, store } = cluster({ n2: 9_000, n3: 9_000 });
   await remove(async () => expect(start('n1').beginWrite()).toBe(false));
   clock.now = () => Date.now() + leavingNodeWriteBlockMs + 1;
   expect(start('n1').beginWrite()).toBe(true);
+  await expect.poll(() => store.get(leavingNodeGateKey)).toBeUndefined();
+});
+
+test('it starts closed if its note about a removal is damaged', () => {
+  const { start, store } = cluster({ n2: 9_000, n3: 9_000 });
+  vi.spyOn(store, 'get').mockImplementationOnce(() => {
+    throw failure('damaged_data');
+  });
+  expect(start('n1').beginWrite()).toBe(false);
 });
 
 test('it takes writes after a restart if its removal was refused', async () => {

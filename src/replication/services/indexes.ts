@@ -70,8 +70,10 @@ export type IndexUpdateMode = 'true' | 'false' | 'lazy';
 /** An index as it was at one time. */
 export interface IndexSnapshot {
   readonly rowCount: number;
-  /** The last document that got no rows because of an error, even if it has changed since. */
-  readonly lastFailure: { readonly id: string; readonly reason: string } | undefined;
+  /** How often a document got no rows because of an error, even if it has changed since. */
+  readonly failures: number;
+  /** The last such document. An erasure forgets it. */
+  readonly lastFailedId: string | undefined;
   /** The last change that the index contains, for `update_seq`. */
   readonly sequence: string;
   /** Rows as JSON texts in the form for clients: `{"id":"a","key":2001,"value":null}`. */

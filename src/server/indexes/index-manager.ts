@@ -243,7 +243,8 @@ export class IndexManager implements IndexService {
     };
     return {
       rowCount: state.rowCount,
-      lastFailure: state.lastFailure,
+      failures: state.failures,
+      lastFailedId: state.lastFailure?.id,
       sequence: database.feed.sequenceAt(state.at?.place ?? 0),
       rows: (query) => {
         const first = async (index: number) => {

@@ -194,11 +194,9 @@ async function openIndex(execution: MangoQueryExecution, index: MangoIndex): Pro
     requester,
     design,
   });
-  if (snapshot.lastFailure !== undefined) {
-    const { id, reason } = snapshot.lastFailure;
-    indexGaps.add(
-      `The result may lack documents: the index ${index.name} has left out ${JSON.stringify(id)}, because ${reason}.`,
-    );
+  if (snapshot.failures > 0) {
+    const last = snapshot.lastFailedId === undefined ? '' : `, such as ${JSON.stringify(snapshot.lastFailedId)}`;
+    indexGaps.add(`The index ${index.name} has left out documents whose indexed values are too long${last}.`);
   }
   return snapshot;
 }

@@ -229,7 +229,7 @@ export class DatabaseRestorer {
   /** A restore is the way to undo a purge by mistake. But a purge may be an erasure, so the operator has to hear of its return. */
   async #findPurged(missing: readonly PendingDocument[]): Promise<ReadonlySet<PendingDocument>> {
     const shown = missing.filter(({ deleted, isWinner }) => isWinner && !deleted);
-    if (!this.#isInUse || shown.length === 0) return new Set();
+    if (shown.length === 0) return new Set();
     const states = await this.#requests.sendInHalves(shown, {
       send: async (some) => {
         const [ids, revs] = [some.map(({ id }) => id), some.map(({ revision }) => revision)];
