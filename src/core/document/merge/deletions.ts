@@ -225,7 +225,10 @@ function createHasSeenPredicate(
   deletions: readonly VersionedDeletion[],
   { digest, graph }: DocumentHistoryReader,
 ): (write: PersonalWrite) => boolean {
-  const vectors = deletions.flatMap(({ vector }) => listNestedVersionVectors(vector));
+  // The counts of a tombstone have the writes that it has ended by its time. A side that takes these counts gets no times with them.
+  const vectors = deletions.flatMap(({ vector }) =>
+    [vector, vector.counts ?? []].flat().flatMap(listNestedVersionVectors),
+  );
   const isListed = createSeenWritePredicate(
     vectors.flatMap((each) => [...listVersionVectorWriteIds(each), each.born ?? []].flat()),
   );

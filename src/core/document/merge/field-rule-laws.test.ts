@@ -247,3 +247,17 @@ it.each([
   },
   600_000,
 );
+
+it('lets a later deletion end a document that has taken the counts of an earlier one', () => {
+  const [ann, ben, cleo, dan] = begin(4, { rules: { ...rules, _deleted: 'latest' } }).map(({ replica }) => replica);
+  const at = (nowMs: number, replica: MergingTestReplica) => Object.assign(replica, { nowMs });
+  at(100, ann!).change({ votes: 4 });
+  at(150, ben!).change({ votes: 4 });
+  ann!.pull(ben!).resolveConflicts();
+  at(200, ben!).put(undefined);
+  ben!.pull(ann!).resolveConflicts();
+  at(300, cleo!).change({ votes: 4 });
+  expect(cleo!.pull(ben!).resolveConflicts().sides).toMatchObject([{ votes: 6 }]);
+  at(400, dan!).put(undefined);
+  expect(dan!.pull(cleo!).resolveConflicts().sides).toEqual([]);
+});

@@ -2,8 +2,8 @@
  * Checks what a pushed deletion claims beyond its tombstone, for pushed-revision.ts. A validation function sees only that the parent
  * is deleted, but later merges follow the field versions:
  *
- *     they end a write of another leaf, by time or as seen    →  the function is asked about the deletion of that leaf
- *     their counts differ from those of the base              →  the function is asked about an edit with these counts
+ *     they end a write of another leaf, by time, as seen or as counted  →  the function is asked about the deletion of that leaf
+ *     their counts differ from those of the base                        →  the function is asked about an edit with these counts
  */
 
 import type { RevisionId } from '../graph/revision.ts';
@@ -28,12 +28,12 @@ export interface PushedDeletion {
 
 /** Whether the deletion ends a write of the leaf that its bases do not have. */
 export function endsUnseenWrites(
-  { bases, checked, parents }: PushedDeletion,
+  { bases, checked, own, parents }: PushedDeletion,
   leaf: VersionedDocument,
   history: DocumentHistoryReader,
 ): boolean {
   const proven = bases.map(({ vector }) => ({ parents, vector }));
-  const claimed = [...proven, { parents, vector: checked }];
+  const claimed = [...proven, { parents, vector: { ...checked, counts: own.vector.counts } }];
   return countOutlivingWrites(leaf.vector, claimed, history) < countOutlivingWrites(leaf.vector, proven, history);
 }
 
