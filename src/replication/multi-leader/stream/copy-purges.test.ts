@@ -4,12 +4,14 @@
  *
  * 1. The replicas have the same leaves.
  * 2. A purged revision cannot be read, and none of its ancestors is a leaf, unless a client may have written it again.
- *    An old copy that a user's replicator pushes to any node is no such write.
+ *    An old copy that a user's replicator pushes to any node is no such write. But if a node purges such a copy, whose time it does not
+ *    know, the original looks like one if its stamp is ahead of that node's clock.
  * 3. A write stays, unless it or a revision made from it was purged by a purge of which its node had not heard.
  */
 
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { sizeOfRun } from '../../../../test/runner/cases.ts';
 import { documentEdit, openTestDatabases, writeDocument } from '../../../../test/support/memory-database.ts';
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import { systemClock } from '../../../core/runtime/system-clock.ts';
@@ -83,7 +85,8 @@ async function expectLawToHold(skewMs: number, steps: readonly Step[]): Promise<
   const open = (at: number) => openLeader(`n${at}`, () => ms + at * skewMs);
   const nodes = await Promise.all([0, 1, 2].map(open));
   const writes: { leaf: RevisionWithHistory; ms: number; heard: ReadonlySet<object> }[] = [];
-  const purges: { line: readonly string[]; ms: number }[] = [];
+  const purges: { line: readonly string[]; ms: number; clockMs: number; pushed: ReadonlySet<string> }[] = [];
+  const pushed = new Set<string>();
   for (const { at, kind, pick } of steps) {
     ms += 10;
     const [node, other] = [nodes[at]!, nodes[(at + 1 + (pick % 2)) % 3]!];
@@ -105,10 +108,11 @@ async function expectLawToHold(skewMs: number, steps: readonly Step[]): Promise<
       if (isNew) wrote(old.revision);
     } else if (kind === 'push' && writes.length > 0) {
       const old = writes[pick % writes.length]!.leaf;
+      for (const revision of lineOf(old)) pushed.add(revision);
       await replica.insert([{ ...old, stamp: undefined, author: replicator, from: { user: undefined } }]);
     } else if (kind === 'purge' && leaf !== undefined) {
       await replica.purge(new Map([['a', [leaf.revision]]]));
-      purges.push({ line: lineOf(leaf), ms });
+      purges.push({ line: lineOf(leaf), ms, clockMs: ms + at * skewMs, pushed: new Set(pushed) });
       node.heard.add(purges.at(-1)!);
     } else if (kind === 'pull') await pull(node, other);
     else if (kind === 'empty') {
@@ -125,6 +129,7 @@ async function expectLawToHold(skewMs: number, steps: readonly Step[]): Promise<
     for (const revision of purge.line) {
       const its = writes.filter(({ leaf }) => leaf.revision === revision);
       if (skewMs === 0 ? its.some((write) => write.ms > purge.ms) : its.length > 1) continue;
+      if (purge.pushed.has(revision) && its.some(({ leaf }) => (leaf.stamp?.ms ?? 0) > purge.clockMs)) continue;
       expect(final).not.toContain(revision);
       if (revision !== purge.line[0]) continue;
       for (const { replica } of nodes)
@@ -139,7 +144,9 @@ async function expectLawToHold(skewMs: number, steps: readonly Step[]): Promise<
 
 test('a purge reaches every leader, and takes no other write with it', async () => {
   const steps = fc.array(anyStep, { minLength: 10, maxLength: 40 });
-  await fc.assert(fc.property(fc.constantFrom(0, 0, 5_000, -5_000), steps, expectLawToHold), { numRuns: 100 });
+  await fc.assert(fc.property(fc.constantFrom(0, 0, 5_000, -5_000), steps, expectLawToHold), {
+    numRuns: sizeOfRun(100, 3_000),
+  });
 });
 
 test('a purge takes the old copy that a replicator has pushed to a leader that had not heard of it', async () => {
