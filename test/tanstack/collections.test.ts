@@ -3,7 +3,6 @@
  * databases, a join and a count equal a plain computation, and every acknowledged vote counts once.
  */
 
-import { readFileSync } from 'node:fs';
 import {
   BasicIndex,
   type Collection,
@@ -18,8 +17,8 @@ import { SeededRandom } from '../../simulation/random.ts';
 import { ConflictError, type Database, type TercetClient } from '../../src/sdk/client/client.ts';
 import { storeTransaction, tercetCollectionOptions } from '../../src/sdk/tanstack/tanstack.ts';
 import { gate, newcomer, PeopleWorld, tokenFor } from '../device/people-world.ts';
+import { blocksOf } from '../end-to-end/pages/examples.ts';
 import { sizeOfRun } from '../runner/cases.ts';
-import { blocksIn } from '../support/terminal.ts';
 
 type Card = { type: 'card'; title: string; votes: number; labels: string[]; isDone: boolean };
 type Comment = { type: 'comment'; card: string };
@@ -372,7 +371,7 @@ it('runs the examples of the manual that need a shared database', async () => {
   await board.put(card('milk'));
   await expect.poll(() => tercet.database(name).update('milk', () => undefined)).toBeDefined();
   // The first block is a whole program, which test/end-to-end/pages/ runs.
-  const [, ...blocks] = blocksIn(readFileSync(new URL('../../docs/apps/tanstack.md', import.meta.url), 'utf8'), 'ts');
+  const [, ...blocks] = blocksOf('docs/apps/tanstack.md', /^ts$/).map(({ code }) => code);
   const program = blocks.join('').replace(/: string|<Item>/g, '');
   const given = { createCollection, createTransaction, name, storeTransaction, tercet, tercetCollectionOptions };
   const run = new Function(...Object.keys(given), `return (async () => {${program} return [cards, comments] })()`);

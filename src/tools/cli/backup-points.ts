@@ -17,6 +17,7 @@ import { isCompletePoint } from '../backup/points/manifest.ts';
 import { AnotherPointWriterError } from '../backup/points/point-writer.ts';
 import { verifyPoints } from '../backup/points/verify-points.ts';
 import type { CliProgressReporter } from '../reporting/progress.ts';
+import { namedNodeUrl } from './input/connection-flags.ts';
 import { parseDurationFlag } from './input/durations.ts';
 import type { CliFlagValues } from './input/flags.ts';
 import { onShutdownSignal } from './input/process-signals.ts';
@@ -137,7 +138,7 @@ async function fetchClusterUuid(node: RunningNodeClient): Promise<string> {
 /** Undefined without a node. The variable often stays set while its cluster is lost, which must not keep points from being verified. */
 async function targetsOfNamedNode({ node, progress, values }: CliCommandContext) {
   if (values.has('url')) return fetchBackupTargets(node);
-  if (!process.env.TERCET_URL) return undefined;
+  if (namedNodeUrl(values, process.env) === undefined) return undefined;
   return fetchBackupTargets(node).catch((error: unknown) => {
     if (!(error instanceof NodeAdminRequestError)) throw error;
     progress.print(`Warning: without a node, the loss of the newest points goes unnoticed. ${error.message}`);

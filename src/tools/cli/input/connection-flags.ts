@@ -30,15 +30,24 @@ const urlDefault = 'http://127.0.0.1:5984';
 /** Longer than a node waits for a leader before it refuses a path in a database. */
 const probeTimeoutMs = 10_000;
 
+type Environment = Readonly<Record<string, string | undefined>>;
+
+/** A file of variables that was saved on Windows leaves a carriage return in each value. */
+const variableOf = (environment: Environment, name: string) => environment[name]?.replace(/[\r\n]+$/, '') || undefined;
+
+/** Undefined when the operator has named no node. */
+export function namedNodeUrl(values: CliFlagValues, environment: Environment): string | undefined {
+  return values.get('url')?.[0] ?? variableOf(environment, 'TERCET_URL');
+}
+
 /** @param warn is told when the command leaves out a part of the URL's path @throws OptionsError */
 export async function createNodeClientFromFlags(
   values: CliFlagValues,
-  environment: Readonly<Record<string, string | undefined>>,
+  environment: Environment,
   warn: (text: string) => void,
 ): Promise<RunningNodeClient> {
-  // A file of variables that was saved on Windows leaves a carriage return in each value.
-  const variable = (name: string) => environment[name]?.replace(/[\r\n]+$/, '') || undefined;
-  const named = values.get('url')?.[0] ?? variable('TERCET_URL');
+  const variable = (name: string) => variableOf(environment, name);
+  const named = namedNodeUrl(values, environment);
   const ofApp = values.has('user') ? undefined : await findAppNode(defaultDevDirectory, named);
   if (ofApp !== undefined) return ofApp;
   const text = named ?? urlDefault;
