@@ -45,6 +45,14 @@ function checkDatabases(world: World, file: string): void {
     throw new BrokenPromise('a backup names its gaps', `A backup lacks ${lacked.name}, and does not say so.`);
 }
 
+export function hasConflictIn({ file }: Backup, database: string, id: string): boolean {
+  const sections = gunzipSync(readFileSync(file))
+    .toString()
+    .split(/^(?={"database":)/m);
+  const lines = sections.find((section) => section.startsWith(`{"database":"${database}"`))?.split('\n') ?? [];
+  return lines.filter((line) => line.startsWith(`{"doc":{"_id":"${id}"`) && !JSON.parse(line).doc._deleted).length > 1;
+}
+
 /** Undefined: the command does not say that the backup is whole. */
 export async function takeBackup(world: World, random: SeededRandom): Promise<Backup | undefined> {
   if (random.fork('archive').chance(0.7)) await fillArchive(world);

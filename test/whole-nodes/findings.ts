@@ -41,4 +41,8 @@ export const findings: Readonly<Record<string, string>> = {
   'a crash after the creation of a database loses its rule for conflicts': '26 rebuild:33+0',
   'a node logs a defect when a checkpoint of a peer meets a database that a snapshot replaces':
     '214 transact:6012+942 edit-together:650+0 rebuild:214+0 check:3119+20 pass-days:2406+141 read:9530+357 write:3575+22 invite:9060+0 keep-points:8031+297 pass-days:8094+31 delete:5344+272 poll-feed:8050+292 fill-quota:7245+2 write:1006+1062 remove-person:9907+326 damage-links:2294+46 attach:868+5 delete:9027+1 hand-over:3618+34 read:7122+220 edit-together:5166+45 keep-writing:4823+20 tick-task:5933+203 edit-together:4778+479 backup:7830+3 write:8860+1 follow-template:3601+49 compact:401+1837 check:5847+87 slow-node:7499+6 query:2962+1 check:4266+0 follow-template:7249+2 edit-together:7376+5 fail-bucket:4225+108 damage-links:8037+442 clear-list:301+899 backup:4447+1853 remove-person:8237+156 attach:2385+4 lose-disk:7084+363 attach:3040+3 read:9129+857 device:7826+357 transact:6218+26',
+  'a device takes a restored merge for an imported copy, and keeps its sets apart':
+    '439653441 write:2957+740 slow-node:1621+5584 compact:9007+2 edit-together:3042+1279 edit-fields:1029+1577 remove-sides:301+166 keep-points:7436+5 write:2561+1813 set-back:9969+5 edit-fields:5777+3 keep-writing:871+3 edit-fields:1784+384 write:8008+109 write:6335+1 compact:3163+493 share-bucket:6998+55 keep-points:7624+15 restart:140+2 edit-fields:3408+298 edit-fields:9201+5 query:5644+17 write:4210+3917 edit-fields:6254+274 edit-fields:4128+572',
+  'the model misses a conflict that a backup has caught before its merge':
+    '439653431 overwrite:7737+174 edit-fields:9694+33 sweep-bucket:4920+3876',
 };

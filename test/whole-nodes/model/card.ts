@@ -5,7 +5,8 @@
  * 1. `votes` is the sum of all certain differences, and of any subset of the uncertain ones.
  * 2. `labels` has each certain item once, unless somebody may have removed it. It has no item that was certainly removed.
  * 3. `status` is a value that no certain write has replaced, or has clearly followed.
- * 4. No conflict stays, unless PouchDB may have passed a revision on. Even then no side counts a difference twice.
+ * 4. No conflict stays, unless PouchDB may have passed a revision on, or an overwrite has brought back a conflict that its backup has.
+ *    Even then no side counts a difference twice.
  * 5. A status that a device wrote before its first sync may stand in a side of its own, which has all votes and labels.
  */
 
@@ -44,6 +45,7 @@ export function applyCardChange(card: CardRevision, change: CardChange): CardRev
 
 export class Card {
   hasRelay = false;
+  hasRestoredConflict = false;
   readonly #name: string;
   readonly #count: (excuse: Excuse) => void;
   /** The values of rule 5. */
@@ -66,8 +68,11 @@ export class Card {
     const possible = this.#tried.filter(({ write }) => write.outcome !== 'refused');
     const isBlind = ({ status }: CardRevision) => sides.length > 1 && this.blindStatuses.has(status);
     const isWhole = sides.filter((side) => !isBlind(side)).length <= 1;
-    if (!isWhole && !this.hasRelay) this.#fail('a conflict', sides);
-    if (!isWhole) this.#count('PouchDB passed a revision on without its tallies');
+    if (!isWhole && !this.hasRelay && !this.hasRestoredConflict) this.#fail('a conflict', sides);
+    if (!isWhole)
+      this.#count(
+        this.hasRelay ? 'PouchDB passed a revision on without its tallies' : 'the database was set back to a backup',
+      );
     const certain = possible.filter(({ write }) => isWhole && write.outcome === 'acknowledged' && !write.excuse);
     const timed = certain.filter(
       (each) => !sides.some((side) => isBlind(side) && each.kind === 'status' && each.value === side.status),

@@ -1,8 +1,9 @@
 /** The operator takes a wrong write back, with `tercet restore --overwrite`. People go on writing, and their devices follow by sync. */
 
 import { runRestoreCommand } from '../../../src/tools/cli/restore.ts';
-import { someBackup } from '../backups.ts';
+import { hasConflictIn, someBackup } from '../backups.ts';
 import { BrokenPromise } from '../model/broken-promise.ts';
+import { cardId } from '../model/card.ts';
 import { Operator } from '../operator.ts';
 import type { Step } from '../steps.ts';
 import { textOf } from '../world.ts';
@@ -11,7 +12,7 @@ export const step: Step = {
   weight: 1,
   async run(world, random) {
     const operator = Operator.of(world);
-    const { documents, name } = random.pick(world.databases);
+    const { card, documents, name } = random.pick(world.databases);
     const backup = await someBackup(world, random);
     if (backup === undefined) return;
     await operator.change(async () => {
@@ -22,6 +23,7 @@ export const step: Step = {
       documents.oldRevisionsComeFrom.add('set-back');
       const excuse = 'the database was set back to a backup';
       const end = documents.mayLose(excuse, ({ endedAtMs }) => endedAtMs >= backup.beganAtMs);
+      card.hasRestoredConflict ||= hasConflictIn(backup, name, cardId);
       const words = [backup.file, '--database', name, '--overwrite'];
       await operator.insist(runRestoreCommand, random, ...words);
       end();

@@ -10,6 +10,7 @@
  */
 
 import { revisionWithAncestors } from '../../../core/document/graph/ancestors.ts';
+import { generationOf } from '../../../core/document/graph/revision.ts';
 import { unionRevisionGraphs } from '../../../core/document/graph/revision-graph.ts';
 import {
   encodeFieldVersions,
@@ -41,8 +42,16 @@ export function setFormerTalliesApart(
   const [ours, theirs] = [parseRevisionHistory(entry.history), parseRevisionHistory(present)];
   const all = unionRevisionGraphs(ours, theirs);
   const pasts = ours.leaves.map(({ revision }) => revisionWithAncestors(all, revision));
+  // A replica may know the further parent of a merge by its id alone, as after a restore. That revision begins no history.
+  const onPaths = new Set([
+    ...theirs.leaves.map(({ revision }) => revision),
+    ...theirs.nodes.map(({ parents }) => parents[0]),
+  ]);
   const isCopy = theirs.nodes.some(
-    ({ parents, revision }) => parents.length === 0 && !pasts.some((past) => past.has(revision)),
+    ({ parents, revision }) =>
+      parents.length === 0 &&
+      (generationOf(revision) === 1 || onPaths.has(revision)) &&
+      !pasts.some((past) => past.has(revision)),
   );
   if (!context.rules || !isCopy) return entry;
   const history = deviceHistoryReaderOf(entry, ours, context);
