@@ -23,7 +23,8 @@ import { stringifyWithTimelessWrites, withoutTimelessWrites } from './unverified
 
 /**
  * One write: `12-9c65296036~3fa1b2c4d5e6` names its revision, and after `~` its run. Each write of a run has seen the one before it.
- * So the latest write of a run stands for all earlier ones, however many they are.
+ * So the latest write of a run stands for all earlier ones, however many they are. The write of a merged text names no revision
+ * (text-field-merge.ts).
  */
 export type FieldWriteId = string;
 

@@ -61,7 +61,7 @@ import { findOwnFields, withOwnFields } from './hidden-new-fields.ts';
 import { findOutdatedMoves } from './renamed-fields.ts';
 import { ruledMergeSides } from './ruled-revisions.ts';
 import { formatTallies } from './tallied-fields.ts';
-import { planTextFieldMerge } from './text-field-merge.ts';
+import { planTextFieldMerge, withWriteOfMergedText } from './text-field-merge.ts';
 import {
   type DocumentHistoryReader,
   deriveFieldVersionsFromAncestors,
@@ -158,7 +158,13 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
       fields[at]!.text !== chosenBodies[at]!.text &&
       !history.isSynthetic &&
       !descendsFromTextMerge(history.graph, chosen[at]!.revision);
-    const compared = sides.map((side, at) => ({ ...side, vector: withRemovals[at]!.vector }));
+    const plain = sides.map((side, at) => ({ ...side, vector: withRemovals[at]!.vector }));
+    const [merged] = fields;
+    const isNewText =
+      merged &&
+      !history.isSynthetic &&
+      chosenBodies.every(({ text, yjs }) => text !== merged.text || yjs !== merged.yjs);
+    const compared = isNewText ? withWriteOfMergedText(plain, history.digest) : plain;
     const goals = goalsOf(sides, fields, { compared, dropped, history, takesFirstText });
     // A removal that the merge has added must be stored with it, or another replica would join the sides.
     if (!goals || (addsRemovals && !goals.every(({ recordsAllWrites }) => recordsAllWrites))) return { kind: 'kept' };

@@ -3,10 +3,21 @@
  * rule `text`, and merges all other fields by their version vectors.
  */
 
-import type { RevisionId } from '../graph/revision.ts';
+import type { DigestFunction, RevisionId } from '../graph/revision.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import type { ResolvableLeaf, TextMergeRule } from './conflict-resolution.ts';
-import { emptyVersionVector, type FieldVersions, parseRevisionBody, type VersionedField } from './field-versions.ts';
+import {
+  digestOfString,
+  emptyVersionVector,
+  type FieldVersions,
+  generationOfWrite,
+  mergeVersionVectors,
+  parseRevisionBody,
+  splitFieldWriteId,
+  type VersionedField,
+  versionedSubfieldOf,
+  withMemberVectors,
+} from './field-versions.ts';
 import type { DocumentHistoryReader } from './traced-field-versions.ts';
 
 interface TextSide extends VersionedField {
@@ -53,4 +64,24 @@ export function planTextFieldMerge(
     );
     return text === 'conflict' ? own : own.map(() => text);
   };
+}
+
+/**
+ * Records a merged text as a write of its own. To the rule `merge`, a side that has seen the writes of all its parts would otherwise
+ * have replaced it, although that side may have none of their words (text/absorbed-ancestors.ts). The write is named after those
+ * parts, so that replicas which merge the same ones agree.
+ */
+export function withWriteOfMergedText<Of extends VersionedField>(
+  sides: readonly Of[],
+  digest: DigestFunction,
+): readonly Of[] {
+  const parts = mergeVersionVectors(
+    sides.map((side) => versionedSubfieldOf(side, 'text').vector),
+    [],
+  );
+  if (parts.heads.length === 0) return sides;
+  const name = digestOfString(parts.heads.map((head) => splitFieldWriteId(head)[0]).join(), digest).slice(0, 10);
+  const write = `${Math.max(...parts.heads.map(generationOfWrite)) + 1}-${name}`;
+  const written = mergeVersionVectors([{ ...emptyVersionVector, heads: [write] }], [parts]);
+  return sides.map((side) => ({ ...side, vector: withMemberVectors(side.vector, [['text', written]]) }));
 }

@@ -33,6 +33,47 @@ const start = 'a b c d e f';
 /** In the first six stories, a side takes another text. */
 const seedsWithTitles = [26, 27, 136, 178, 194, 343, ...Array(sizeOfRun(10, 500)).keys()];
 
+describe('beside replicas that know only the rule `merge`', () => {
+  const ofDocument = { ...textMergeFunctions, isOfDocument: true };
+  const copyOf = (node: MergingTestReplica) => new MergingTestReplica().pull(node);
+  const wordsAt = ({ sides }: MergingTestReplica) => sides.flatMap(({ text }) => String(text).split(' '));
+
+  it('a merge of texts outlasts a winner that has absorbed its parents', () => {
+    const node = new MergingTestReplica().change(first);
+    const [ben, old] = [copyOf(node).change(absorbed), copyOf(node).change(winner)];
+    node.change(edit(first, 'tea egg rice'));
+    for (const title of 'abcd') old.change({ title });
+    old.pull(node).pull(ben).resolveConflicts();
+    old.pull(node.pull(ben).resolveConflicts(ofDocument)).resolveConflicts();
+    expect(wordsAt(old)).toEqual(expect.arrayContaining(['milk', 'egg', 'ham']));
+  });
+
+  it('random stories keep every word', () => {
+    for (let seed = 0; seed < sizeOfRun(15, 1_500); seed++) {
+      const random = new SeededRandom(seed);
+      const node = new MergingTestReplica().change(edit({ text: 'a b c' }, 'a b c'));
+      const devices = [copyOf(node), copyOf(node), copyOf(node)];
+      const words: string[] = [];
+      function sync(device: MergingTestReplica) {
+        if (random.chance(0.7)) device.pull(node).resolveConflicts(device === devices[0] ? ofDocument : 'merge');
+        node.pull(device).resolveConflicts(ofDocument);
+      }
+      for (let step = 0; step < 20; step++) {
+        const [device, kind] = [random.pick(devices), random.pick(['type', 'title', 'sync', 'pull'])];
+        const [side, place] = [device.sides[0] as { text: string }, 'abc'[devices.indexOf(device)]!];
+        if (kind === 'type') {
+          words.push(`w${step}`);
+          device.change(edit(side, side.text.replace(place, `${place} w${step}`)));
+        } else if (kind === 'title') device.change({ [place]: step });
+        else if (kind === 'pull') device.pull(node).resolveConflicts();
+        else sync(device);
+      }
+      for (const device of devices) node.pull(device.pull(node).resolveConflicts()).resolveConflicts(ofDocument);
+      expect(wordsAt(node), `seed ${seed}`).toEqual(expect.arrayContaining(words));
+    }
+  });
+});
+
 describe.each([
   { of: 'the document', rule: { ...textMergeFunctions, isOfDocument: true } },
   { of: 'the database', rule: textMergeFunctions },
