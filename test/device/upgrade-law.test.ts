@@ -143,6 +143,9 @@ describe.each(['latest', 'conflict'] as const)("under '*': '%s'", (rule) => {
   it('a validation function changes nothing of that', { timeout }, () => holds(20, (story) => play(story, rule, true)));
 });
 
+const stepsOf = (text: string) =>
+  text.split(', ').map((step) => ({ person: Number(step[0]), kind: step.slice(2) as (typeof kinds)[number] }));
+
 it.each([
   [
     'a count after the offline resolution of a conflict',
@@ -154,9 +157,11 @@ it.each([
     0,
     '1 title, 0 title, 0 sync, 0 title, 2 sync, 2 aisle, 0 sync',
   ],
-])('the law holds for %s', (_, counterAt, text) => {
-  const story = text
-    .split(', ')
-    .map((step) => ({ person: Number(step[0]), kind: step.slice(2) as (typeof kinds)[number] }));
-  return play({ steps: story, beginsUpdated: [false, false, false], counterAt, hasName: true }, 'conflict', false);
+])('the law holds for %s', (_, counterAt, text) =>
+  play({ steps: stepsOf(text), beginsUpdated: [false, false, false], counterAt, hasName: true }, 'conflict', false),
+);
+
+it('the law holds for a new title that version 1 has replaced, beside a conflict about it', { repeats: 4 }, () => {
+  const steps = stepsOf('0 title, 2 title, 2 sync, 1 sync, 1 title, 1 sync, 2 take');
+  return play({ steps, beginsUpdated: [false, false, true], counterAt: 0, hasName: true }, 'conflict', false);
 });

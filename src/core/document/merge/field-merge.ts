@@ -300,12 +300,16 @@ function choiceOf(fields: readonly VersionedField[], context: FieldMergeContext)
   assert(first, 'a field keeps a value (invariant 1)');
   if (choices.length === 1) return first[1];
   const own = new Map<RevisionKey, Choice>();
-  for (const [group, choice] of choices)
-    for (const { descendsFrom } of group.fields) {
-      contested.get(descendsFrom)!.push(choice);
-      own.set(descendsFrom, choice);
-      if (group.key === '' && group.vector.heads.some(isMovedWrite)) renamed.add(descendsFrom);
+  for (const [group, choice] of choices) {
+    const isOldName = group.key === '' && group.vector.heads.some(isMovedWrite);
+    const replacing = isOldName ? findReplacingGroups(group, groups) : [];
+    for (const [at, { descendsFrom }] of group.fields.entries()) {
+      const taken = choices.find(([other]) => other === replacing[at])?.[1] ?? choice;
+      contested.get(descendsFrom)!.push(taken);
+      own.set(descendsFrom, taken);
+      if (isOldName && taken === choice) renamed.add(descendsFrom);
     }
+  }
   return (revisionKey, visible) => {
     // A side that showed another value than that of its ancestor would seem to have replaced it.
     const inherited = ([{ vector }]: (typeof choices)[number]) =>
@@ -313,6 +317,22 @@ function choiceOf(fields: readonly VersionedField[], context: FieldMergeContext)
     const choice = own.get(revisionKey) ?? (choices.find(inherited) ?? first)[1];
     return choice(revisionKey, visible.add(choice));
   };
+}
+
+/**
+ * For each revision that lacks an old name, the value that an old app has written there after it. The removal stays in the conflict
+ * for the other revisions. Such a revision must not go on with it, or it would show its replaced value of the new name again.
+ */
+function findReplacingGroups(
+  removal: RevisionsSharingFieldValue,
+  groups: readonly RevisionsSharingFieldValue[],
+): readonly (RevisionsSharingFieldValue | undefined)[] {
+  const others = groups.flatMap((group) => (group === removal ? [] : { group, knows: createHasSeenPredicate(group) }));
+  const replacing = removal.fields.map(
+    ({ vector: { heads } }) => others.find(({ knows }) => heads.length > 0 && heads.every(knows))?.group,
+  );
+  // Only vectors that contradict each other replace all of them (invariant 2).
+  return replacing.includes(undefined) ? replacing : [];
 }
 
 function choiceInGroup({ key, vector, fields }: RevisionsSharingFieldValue, context: FieldMergeContext): Choice {
