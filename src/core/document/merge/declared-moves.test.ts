@@ -121,6 +121,20 @@ it('an old name does not spread to a side whose title is contested inside the ne
   expect(new Set(node.sides.map(shown))).toEqual(new Set(['oat', shown(second!)]));
 });
 
+it.for(moves)('under %s, an old name does not spread to a value that a person has chosen', ([rule, titled]) => {
+  const rules = { '*': 'conflict', [rule]: 'conflict' } as const;
+  const node = new MergingTestReplica({ rules });
+  node.put(titled('milk'));
+  const [old, late] = [new MergingTestReplica({ rules }).pull(node), new MergingTestReplica({ rules }).pull(node)];
+  const sideWith = (value: string) => node.sides.findIndex((side) => shown(side) === value);
+  node.put(titled('soy'));
+  node.pull(old.change({ name: 'oat' })).resolveConflicts();
+  node.put(node.sides[sideWith('soy')], node.live);
+  node.pull(late.change(titled('rice'))).resolveConflicts();
+  node.put({ ...node.sides[sideWith('rice')], name: 'tea' }, [node.live[sideWith('rice')]!]);
+  expect(new Set(node.resolveConflicts().sides.map(shown))).toEqual(new Set(['soy', 'tea']));
+});
+
 it('replicas come to rest if one has got a moved counter without its field versions', () => {
   const rules = { count: 'counter', 'likes -> count': 'conflict' } as const;
   const [one, other] = [new MergingTestReplica({ rules }), new MergingTestReplica({ rules })];

@@ -17,6 +17,7 @@ import {
   type FieldVersionVector,
   type FieldWriteId,
   generationOfWrite,
+  isMovedWrite,
   listVersionVectorWriteIds,
   splitFieldWriteId,
   truncateFieldWriteHistory,
@@ -210,7 +211,8 @@ function vectorAfterEdit(
   // The birth of an object could not tell that its fields are defaults.
   const isNew = !upgraded && isJsonObject(value) && versionedFieldNamesOf(before).size === 0;
   const fields = isNew ? [] : subfieldVectorsAfterEdit(before, value, path, context);
-  const [group, contested] = survivingFieldValues(before);
+  const groups = survivingFieldValues(before);
+  const [group, contested] = groups;
   assert(group, 'a field keeps a value (invariant 1 of field-merge.ts)');
   const isNewWithFields = isNew && Object.keys(value).length > 0;
   const sources = before.map(({ vector }) => vector);
@@ -218,8 +220,14 @@ function vectorAfterEdit(
     return buildObjectVersionVector(group.vector, sources, value, fields);
   context.writes += 1;
   const seen = sources.flatMap(listVersionVectorWriteIds);
+  // The moved removal of an old name guards the value of the new one (contested-moves.ts), also after a person has chosen it.
+  const chosen = value === undefined ? groups.find(({ key }) => key === '') : undefined;
+  const guards = chosen?.vector.heads.filter(isMovedWrite) ?? [];
   const vector = upgraded
     ? vectorAfterUpgrade(before[0]!, [path, value], writeId, upgraded)
-    : { heads: [runs?.next(path, seen, context) ?? writeId], past: truncateFieldWriteHistory(seen) };
+    : {
+        heads: [runs?.next(path, seen, context) ?? writeId, ...guards],
+        past: truncateFieldWriteHistory(seen.filter((each) => !guards.includes(each))),
+      };
   return isNew ? { ...vector, born: writeId } : buildObjectVersionVector(vector, sources, value, fields);
 }
