@@ -135,6 +135,27 @@ it.for(moves)('under %s, an old name does not spread to a value that a person ha
   expect(new Set(node.resolveConflicts().sides.map(shown))).toEqual(new Set(['soy', 'tea']));
 });
 
+it('after many choices, the later write of an old app still replaces the value', () => {
+  const rules = { '*': 'conflict', 'name -> title': 'conflict' } as const;
+  const node = new MergingTestReplica({ rules }).change({ title: 'milk' });
+  const copy = () => new MergingTestReplica({ rules }).pull(node);
+  for (let round = 0; round < 20; round++) {
+    const old = copy().change({ name: `old ${round}` });
+    node
+      .change({ title: `new ${round}` })
+      .pull(old)
+      .resolveConflicts();
+    node.put({ title: `new ${round}` }, node.live);
+  }
+  const old = copy().change({ name: 'oat' });
+  expect(
+    old
+      .pull(node.change({ note: 1 }))
+      .resolveConflicts()
+      .sides.map(shown),
+  ).toEqual(['oat']);
+});
+
 it('replicas come to rest if one has got a moved counter without its field versions', () => {
   const rules = { count: 'counter', 'likes -> count': 'conflict' } as const;
   const [one, other] = [new MergingTestReplica({ rules }), new MergingTestReplica({ rules })];

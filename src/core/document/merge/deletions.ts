@@ -29,6 +29,7 @@ import {
   type FieldVersionVector,
   type FieldWriteId,
   generationOfWrite,
+  isMergedTextWrite,
   isUpgradeWrite,
   listNestedVersionVectors,
   listVersionVectorWriteIds,
@@ -202,7 +203,7 @@ function personalWritesOf(side: FieldVersions): PersonalWrite[] {
       mayBeCrowd: isCrowded(vector) && writeId === revisionOfWrite(writeId),
     })),
   );
-  return all.filter(({ writeId }) => !isUpgradeWrite(writeId));
+  return all.filter(({ writeId }) => !isUpgradeWrite(writeId) && !isMergedTextWrite(writeId));
 }
 
 function createOutlivesPredicate(

@@ -211,8 +211,7 @@ function vectorAfterEdit(
   // The birth of an object could not tell that its fields are defaults.
   const isNew = !upgraded && isJsonObject(value) && versionedFieldNamesOf(before).size === 0;
   const fields = isNew ? [] : subfieldVectorsAfterEdit(before, value, path, context);
-  const groups = survivingFieldValues(before);
-  const [group, contested] = groups;
+  const [group, contested] = survivingFieldValues(before);
   assert(group, 'a field keeps a value (invariant 1 of field-merge.ts)');
   const isNewWithFields = isNew && Object.keys(value).length > 0;
   const sources = before.map(({ vector }) => vector);
@@ -221,8 +220,7 @@ function vectorAfterEdit(
   context.writes += 1;
   const seen = sources.flatMap(listVersionVectorWriteIds);
   // The moved removal of an old name guards the value of the new one (contested-moves.ts), also after a person has chosen it.
-  const chosen = value === undefined ? groups.find(({ key }) => key === '') : undefined;
-  const guards = chosen?.vector.heads.filter(isMovedWrite) ?? [];
+  const guards = value === undefined ? unseenMovedRemovalsOf(before) : [];
   const vector = upgraded
     ? vectorAfterUpgrade(before[0]!, [path, value], writeId, upgraded)
     : {
@@ -230,4 +228,11 @@ function vectorAfterEdit(
         past: truncateFieldWriteHistory(seen.filter((each) => !guards.includes(each))),
       };
   return isNew ? { ...vector, born: writeId } : buildObjectVersionVector(vector, sources, value, fields);
+}
+
+/** The moved writes of the sides that lack a field, as far as no side has replaced them. */
+function unseenMovedRemovalsOf(sides: readonly VersionedField[]): FieldWriteId[] {
+  const replaced = new Set(sides.flatMap(({ vector }) => vector.past));
+  const heads = new Set(sides.flatMap(({ value, vector }) => (value === undefined ? vector.heads : [])));
+  return [...heads].filter((head) => isMovedWrite(head) && !replaced.has(head));
 }

@@ -331,7 +331,7 @@ function findReplacingGroups(
   const replacing = removal.fields.map(
     ({ vector: { heads } }) => others.find(({ knows }) => heads.length > 0 && heads.every(knows))?.group,
   );
-  // Only vectors that contradict each other replace all of them (invariant 2).
+  // Some revision must keep the removal, also where version vectors contradict each other, or no side would show it (invariant 2).
   return replacing.includes(undefined) ? replacing : [];
 }
 

@@ -23,8 +23,7 @@ import { stringifyWithTimelessWrites, withoutTimelessWrites } from './unverified
 
 /**
  * One write: `12-9c65296036~3fa1b2c4d5e6` names its revision, and after `~` its run. Each write of a run has seen the one before it.
- * So the latest write of a run stands for all earlier ones, however many they are. The write of a merged text names no revision
- * (text-field-merge.ts).
+ * So the latest write of a run stands for all earlier ones, however many they are.
  */
 export type FieldWriteId = string;
 
@@ -84,6 +83,8 @@ const removedFieldsMax = 250;
 export const fieldVersionsDepthMax = 300;
 /** Part of the stored format. The writes of an upgrade have runs of their own with these starts. */
 const upgradeRunPrefixes = { change: '~_u', default: '~_d' };
+/** Part of the stored format. */
+const mergedTextRunPrefix = '~_t';
 const writeIdPattern = /^\d{1,16}-\w{10}(~\w{12})?$/;
 
 export const emptyVersionVector: FieldVersionVector = { heads: [], past: [] };
@@ -106,6 +107,9 @@ export function asUpgradeWrite(writeId: FieldWriteId, kind: keyof typeof upgrade
   return writeId + upgradeRunPrefixes[kind] + writeId.slice(-10);
 }
 
+/** A write that stands for a merge of texts. It names no revision, and is nobody's edit (text-field-merge.ts). */
+export const asMergedTextWrite = (writeId: FieldWriteId) => writeId + mergedTextRunPrefix + writeId.slice(-10);
+export const isMergedTextWrite = (writeId: FieldWriteId) => writeId.includes(mergedTextRunPrefix);
 export const isDefaultWrite = (writeId: FieldWriteId) => writeId.includes(upgradeRunPrefixes.default);
 /** See renamed-fields.ts. */
 export const isMovedWrite = (writeId: FieldWriteId) => writeId.includes('-_');

@@ -61,7 +61,7 @@ import { findOwnFields, withOwnFields } from './hidden-new-fields.ts';
 import { findOutdatedMoves } from './renamed-fields.ts';
 import { ruledMergeSides } from './ruled-revisions.ts';
 import { formatTallies } from './tallied-fields.ts';
-import { planTextFieldMerge, withWriteOfMergedText } from './text-field-merge.ts';
+import { planTextFieldMerge, withWriteOfMergedText, withWritesOfOwnText } from './text-field-merge.ts';
 import {
   type DocumentHistoryReader,
   deriveFieldVersionsFromAncestors,
@@ -164,7 +164,7 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
       merged &&
       !history.isSynthetic &&
       chosenBodies.every(({ text, yjs }) => text !== merged.text || yjs !== merged.yjs);
-    const compared = isNewText ? withWriteOfMergedText(plain, history.digest) : plain;
+    const compared = isNewText ? withWriteOfMergedText(plain, String(merged.text), history.digest) : plain;
     const goals = goalsOf(sides, fields, { compared, dropped, history, takesFirstText });
     // A removal that the merge has added must be stored with it, or another replica would join the sides.
     if (!goals || (addsRemovals && !goals.every(({ recordsAllWrites }) => recordsAllWrites))) return { kind: 'kept' };
@@ -314,7 +314,10 @@ function goalsOf(
   const own = findOwnFields(merged.map(withText), rules, (at) => mergeDocumentsByField(absorbedBy(at), [], options));
   // A text is merged apart from the fields, so no side could keep its own.
   if (texts.length > 0 && own.flat().some(([[name]]) => name === 'text')) return undefined;
-  const withOwn = merged.map((side, at) => withOwnFields(side, own[at]!));
+  const isTextContested = new Set(ownTexts).size > 1;
+  const withOwn = merged.map((side, at) =>
+    withOwnFields(isTextContested ? withWritesOfOwnText(side, absorbedBy(at)) : side, own[at]!),
+  );
   const joined = withoutRemovalsOfRivals(withOwn, { digest, rules });
   const talliesOf = (field: Pick<Side, 'vector'>) => (scope.hasTallies ? formatTallies(field.vector) : '');
   const stubs = latestStubsOf(sides);
@@ -330,7 +333,7 @@ function goalsOf(
   const endsStoredWrites = sides.some(({ stored }, at) => stored && !staying.has(at));
   // Where field versions get lost on the way, each revision that only records them would call for another, unless it ends a side.
   // Those of texts are worth no revision.
-  const areVersionsWanted = (areStored || endsStoredWrites) && new Set(ownTexts).size === 1 && !isCrowd;
+  const areVersionsWanted = (areStored || endsStoredWrites) && !isTextContested && !isCrowd;
   const isContested = joined.length > 1;
   return joined.map((result, rank) => {
     const [side, ...others] = result.indexes.map((at) => sides[at]!) as [Side, ...Side[]];

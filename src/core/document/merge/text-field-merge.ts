@@ -7,10 +7,14 @@ import type { DigestFunction, RevisionId } from '../graph/revision.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import type { ResolvableLeaf, TextMergeRule } from './conflict-resolution.ts';
 import {
+  asMergedTextWrite,
   digestOfString,
   emptyVersionVector,
   type FieldVersions,
+  type FieldVersionVector,
   generationOfWrite,
+  isMergedTextWrite,
+  isUpgradeWrite,
   mergeVersionVectors,
   parseRevisionBody,
   splitFieldWriteId,
@@ -67,21 +71,39 @@ export function planTextFieldMerge(
 }
 
 /**
- * Records a merged text as a write of its own. To the rule `merge`, a side that has seen the writes of all its parts would otherwise
- * have replaced it, although that side may have none of their words (text/absorbed-ancestors.ts). The write is named after those
- * parts, so that replicas which merge the same ones agree.
+ * Adds a write for a merged text to those of its parts. To the rule `merge`, a side that has seen the writes of all parts would
+ * otherwise have replaced it, although that side may have none of their words (text/absorbed-ancestors.ts). The write is named after
+ * the text and its writers, so that replicas agree which merge the same edits in other steps.
  */
 export function withWriteOfMergedText<Of extends VersionedField>(
   sides: readonly Of[],
+  text: string,
   digest: DigestFunction,
 ): readonly Of[] {
-  const parts = mergeVersionVectors(
+  const parts = joinedTextVectorOf(sides);
+  if (parts.heads.filter((head) => !isUpgradeWrite(head)).length < 2) return sides;
+  const edits = parts.heads.filter((head) => !isMergedTextWrite(head));
+  const name = digestOfString(JSON.stringify([edits.map((head) => splitFieldWriteId(head)[0]), text]), digest);
+  const write = asMergedTextWrite(`${Math.max(0, ...edits.map(generationOfWrite)) + 1}-${name.slice(0, 10)}`);
+  const earlier = parts.heads.filter((head) => isMergedTextWrite(head) && head !== write);
+  const written = mergeVersionVectors([parts, { heads: [write], past: earlier }], []);
+  return sides.map((side) => ({ ...side, vector: withMemberVectors(side.vector, [['text', written]]) }));
+}
+
+/**
+ * For a side whose text stays in conflict. With the writes of the other texts, it would replace those under the rule `merge`.
+ * @param sources the revisions that go into the side
+ */
+export function withWritesOfOwnText<Of extends Pick<VersionedField, 'vector'>>(
+  side: Of,
+  sources: readonly VersionedField[],
+): Of {
+  return { ...side, vector: withMemberVectors(side.vector, [['text', joinedTextVectorOf(sources)]]) };
+}
+
+function joinedTextVectorOf(sides: readonly VersionedField[]): FieldVersionVector {
+  return mergeVersionVectors(
     sides.map((side) => versionedSubfieldOf(side, 'text').vector),
     [],
   );
-  if (parts.heads.length === 0) return sides;
-  const name = digestOfString(parts.heads.map((head) => splitFieldWriteId(head)[0]).join(), digest).slice(0, 10);
-  const write = `${Math.max(...parts.heads.map(generationOfWrite)) + 1}-${name}`;
-  const written = mergeVersionVectors([{ ...emptyVersionVector, heads: [write] }], [parts]);
-  return sides.map((side) => ({ ...side, vector: withMemberVectors(side.vector, [['text', written]]) }));
 }

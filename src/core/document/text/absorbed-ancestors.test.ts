@@ -48,27 +48,62 @@ describe('beside replicas that know only the rule `merge`', () => {
     expect(wordsAt(old)).toEqual(expect.arrayContaining(['milk', 'egg', 'ham']));
   });
 
-  it('random stories keep every word', () => {
-    for (let seed = 0; seed < sizeOfRun(15, 1_500); seed++) {
+  it('a merge of texts is nobody’s edit, so it ends with the deletion of its parents', () => {
+    const node = new MergingTestReplica().change(first);
+    const people = [copyOf(node).change(winner), copyOf(node).change(absorbed)];
+    for (const person of people) node.pull(person).resolveConflicts(ofDocument);
+    for (const person of people) person.put(undefined);
+    for (const person of people) node.pull(person);
+    expect(node.resolveConflicts(ofDocument).sides).toEqual([]);
+  });
+
+  it('an edit of a merge replaces the merge of the same texts in other steps', () => {
+    const node = new MergingTestReplica().change(first);
+    const [people, other] = [
+      [winner, absorbed, edit(first, 'tea egg rice')].map((body) => copyOf(node).change(body)),
+      copyOf(node),
+    ];
+    for (const person of people) node.pull(person).resolveConflicts(ofDocument);
+    for (const person of people) other.pull(person);
+    const side = other.resolveConflicts(ofDocument).sides[0] as { text: string };
+    other.change(edit(side, `${side.text} jam`));
+    expect(other.pull(node).resolveConflicts().sides).toMatchObject([{ text: 'milk tea egg rice ham jam' }]);
+  });
+
+  it('texts that have stayed in conflict under the rule `text` stay so', () => {
+    const node = new MergingTestReplica().change({ text: 'tea' });
+    const writer = copyOf(node).change({ text: 'tea rice' }).change({ title: 1 }).change({ title: 2 });
+    const other = copyOf(node).change({ text: 'tea ham' });
+    other.pull(writer).resolveConflicts({ ...textMergeFunctions, mergeTextFields: () => 'conflict' });
+    expect(wordsAt(other.resolveConflicts())).toEqual(expect.arrayContaining(['rice', 'ham']));
+  });
+
+  it.for([
+    { rule: ofDocument, of: 'the document', plainShare: 0 },
+    { rule: ofDocument, of: 'the document', plainShare: 0.3 },
+    { rule: textMergeFunctions, of: 'the database', plainShare: 0.3 },
+  ])('random stories keep every word (rule of $of, plain writes: $plainShare)', ({ plainShare, rule }) => {
+    for (let seed = 0; seed < sizeOfRun(15, 500); seed++) {
       const random = new SeededRandom(seed);
       const node = new MergingTestReplica().change(edit({ text: 'a b c' }, 'a b c'));
       const devices = [copyOf(node), copyOf(node), copyOf(node)];
       const words: string[] = [];
       function sync(device: MergingTestReplica) {
-        if (random.chance(0.7)) device.pull(node).resolveConflicts(device === devices[0] ? ofDocument : 'merge');
-        node.pull(device).resolveConflicts(ofDocument);
+        if (random.chance(0.7)) device.pull(node).resolveConflicts(device === devices[0] ? rule : 'merge');
+        node.pull(device).resolveConflicts(rule);
       }
       for (let step = 0; step < 20; step++) {
         const [device, kind] = [random.pick(devices), random.pick(['type', 'title', 'sync', 'pull'])];
         const [side, place] = [device.sides[0] as { text: string }, 'abc'[devices.indexOf(device)]!];
         if (kind === 'type') {
           words.push(`w${step}`);
-          device.change(edit(side, side.text.replace(place, `${place} w${step}`)));
+          const text = side.text.replace(place, `${place} w${step}`);
+          device.change(random.chance(plainShare) ? { text, yjs: undefined } : edit(side, text));
         } else if (kind === 'title') device.change({ [place]: step });
         else if (kind === 'pull') device.pull(node).resolveConflicts();
         else sync(device);
       }
-      for (const device of devices) node.pull(device.pull(node).resolveConflicts()).resolveConflicts(ofDocument);
+      for (const device of devices) node.pull(device.pull(node).resolveConflicts()).resolveConflicts(rule);
       expect(wordsAt(node), `seed ${seed}`).toEqual(expect.arrayContaining(words));
     }
   });

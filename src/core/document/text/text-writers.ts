@@ -10,6 +10,7 @@ import {
   emptyVersionVector,
   type FieldWriteId,
   generationOfWrite,
+  isMergedTextWrite,
   listVersionVectorWriteIds,
   splitFieldWriteId,
   versionedSubfieldOf,
@@ -39,7 +40,7 @@ export function listTextWriters(
   const isSeen = createSeenWritePredicate(listVersionVectorWriteIds(textVectorOf(history, since)));
   const writes = includesPast ? listVersionVectorWriteIds(own) : own.heads;
   return writes
-    .flatMap((write) => (isSeen(write) ? [] : [writerOf(history, write)]))
+    .flatMap((write) => (isSeen(write) || isMergedTextWrite(write) ? [] : [writerOf(history, write)]))
     .filter((each) => each !== revision);
 }
 
