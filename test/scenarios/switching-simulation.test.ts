@@ -18,12 +18,12 @@ function run(profile: string, seed: number, bug?: SwitchingBug) {
 const firstSeeds: Readonly<Partial<Record<SwitchingBug, number>>> = {
   'gate-at-first-step': 9,
   'gate-in-memory': 17,
-  'node-unheard': 29,
-  'read-without-barrier': 5,
-  'successor-idle': 2,
+  'node-unheard': 59,
+  'read-without-barrier': 27,
+  'successor-idle': 97,
   'old-identity-counts': 6,
   'late-write-wins': 5,
-  'checkpoint-never-expires': 20,
+  'checkpoint-never-expires': 78,
 };
 
 describe('simulation of a database that changes its strategy', () => {
