@@ -99,6 +99,7 @@ it('passes a refusal on in one line', async () => {
 async function replaceAt(nextList: () => object, waitedMs = 0) {
   const changes: string[] = [];
   const { close, url } = await serve(async (address, init) => {
+    if (String(address).endsWith('/_cluster/overview')) return Response.json({ nodes: [] });
     if (init?.method === 'GET') return Response.json(nextList());
     changes.push(`${init?.method} ${new URL(String(address)).pathname}`);
     return Response.json({});

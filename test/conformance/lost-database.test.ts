@@ -40,7 +40,7 @@ test('the loss of the only copy is told until the database is replaced', async (
   const { url } = nodes.find(({ name }) => name !== owner)!;
   await ok(peers.n1!, 'PUT', '/solo/anna?pw=1', {});
   const file = join(await world.directory(), 'backup');
-  await expect.poll(() => run(runBackupCommand, url, file)).toEqual(said(0, '1 documents'));
+  await expect.poll(() => run(runBackupCommand, url, file)).toEqual(said(0, '1 document of'));
   const good = await readFile(file);
 
   await nodes.find(({ name }) => name === owner)!.close();

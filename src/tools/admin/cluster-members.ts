@@ -7,6 +7,7 @@
 import type { ClusterOverview } from '../../core/overview/overview.ts';
 import type { RemovalPlanResponse } from '../../core/overview/status-responses.ts';
 import type { CliProgressReporter } from '../reporting/progress.ts';
+import { ignoreNotFound } from './database-requests.ts';
 import { NodeAdminRequestError, type RunningNodeClient, retryNodeRequestWhile } from './running-node-client.ts';
 
 /**
@@ -141,8 +142,11 @@ async function requireBucketAtSuccessor(
   node: RunningNodeClient,
   { by, name }: Readonly<Record<'name' | 'by', string>>,
 ) {
-  const { nodes } = await node.json<ClusterOverview>('GET', '/_cluster/overview', { timeoutMs: changeTimeoutMs });
-  const bucket = nodes.find((each) => each.name === by)?.health?.bucket;
+  // A release without the overview has no bucket either.
+  const overview = await ignoreNotFound(
+    node.json<ClusterOverview>('GET', '/_cluster/overview', { timeoutMs: changeTimeoutMs }),
+  );
+  const bucket = overview?.nodes.find((each) => each.name === by)?.health?.bucket;
   if (bucket?.state !== 'unconfigured') return;
   throw new NodeAdminRequestError(
     `${by} cannot read large attachments, so ${name} stays a member. ${bucket.problem} Then run this command again.`,
