@@ -17,11 +17,17 @@ const isInstalled = (process.env.PATH ?? '').split(delimiter).some((folder) => e
 const world = openWorld();
 let server: RunningNode;
 let asAdmin: Double;
+/** Its clock is fast, so that retries take no long time. A large write could miss its timeout there. */
 let runner: TercetNode;
+let node: TercetNode;
 
 beforeAll(async () => {
   if (!isInstalled) return;
-  [server, runner] = await Promise.all([couchdb().start(await world.directory()), openFastNode()]);
+  [server, runner, node] = await Promise.all([
+    couchdb().start(await world.directory()),
+    openFastNode(),
+    world.openNode('plain'),
+  ]);
   asAdmin = await startProxy(new URL(server.url).origin, ({ headers }) => {
     headers.authorization = `Basic ${btoa(couchdbAdmin)}`;
     return 'forward';
@@ -50,9 +56,9 @@ describe('a real CouchDB', async () => {
 
   test('keeps its own side of a conflict while it refuses the merge', async ({ skip }) => {
     skip(!isInstalled, reason);
-    const [here, there] = [`${runner.url}/merging`, `${asAdmin.url}/strict`];
+    const [here, there] = [`${node.url}/merging`, `${asAdmin.url}/strict`];
     const replicate = (source: string, target: string) =>
-      ok(runner.url, 'POST', '/_replicate', { source, target, doc_ids: ['a'] });
+      ok(node.url, 'POST', '/_replicate', { source, target, doc_ids: ['a'] });
     await ok(here, 'PUT', '?strategy=multi-leader&resolver=merge');
     await ok(there, 'PUT', '');
     const validate_doc_update = 'function (doc) { if (doc.text) throw { forbidden: "No texts." }; }';
@@ -67,7 +73,7 @@ describe('a real CouchDB', async () => {
 
   test('gives back what it got, and a document that it refuses is named', async ({ skip }) => {
     skip(!isInstalled, reason);
-    const here = `${runner.url}/here`;
+    const here = `${node.url}/here`;
     await ok(here, 'PUT', '');
     await fillWithEverything(here);
     const putText = (id: string, bytes: number) =>
@@ -77,11 +83,11 @@ describe('a real CouchDB', async () => {
     await putText('large', 4_000_000);
     await ok(asAdmin.url, 'PUT', '/_node/_local/_config/chttpd/max_http_request_size', '1000000');
     const replicate = (source: string, target: string) =>
-      ok(runner.url, 'POST', '/_replicate', { source, target, create_target: true });
+      ok(node.url, 'POST', '/_replicate', { source, target, create_target: true });
     expect(await replicate('here', `${server.url}/there`)).toMatchObject({
       missing: { documents: [{ id: 'large', reason: expect.stringContaining('413') }] },
     });
     await replicate(`${server.url}/there`, 'back');
-    expect(await contentOf(`${runner.url}/back`)).toEqual(content);
+    expect(await contentOf(`${node.url}/back`)).toEqual(content);
   });
 });
