@@ -302,9 +302,9 @@ function choiceOf(fields: readonly VersionedField[], context: FieldMergeContext)
   const own = new Map<RevisionKey, Choice>();
   for (const [group, choice] of choices) {
     const isOldName = group.key === '' && group.vector.heads.some(isMovedWrite);
-    const replacing = isOldName ? findReplacingGroups(group, groups) : [];
+    const replacing = isOldName ? findReplacingChoices(group, choices) : [];
     for (const [at, { descendsFrom }] of group.fields.entries()) {
-      const taken = choices.find(([other]) => other === replacing[at])?.[1] ?? choice;
+      const taken = replacing[at] ?? choice;
       contested.get(descendsFrom)!.push(taken);
       own.set(descendsFrom, taken);
       if (isOldName && taken === choice) renamed.add(descendsFrom);
@@ -323,13 +323,15 @@ function choiceOf(fields: readonly VersionedField[], context: FieldMergeContext)
  * For each revision that lacks an old name, the value that an old app has written there after it. The removal stays in the conflict
  * for the other revisions. Such a revision must not go on with it, or it would show its replaced value of the new name again.
  */
-function findReplacingGroups(
+function findReplacingChoices(
   removal: RevisionsSharingFieldValue,
-  groups: readonly RevisionsSharingFieldValue[],
-): readonly (RevisionsSharingFieldValue | undefined)[] {
-  const others = groups.flatMap((group) => (group === removal ? [] : { group, knows: createHasSeenPredicate(group) }));
+  choices: readonly (readonly [RevisionsSharingFieldValue, Choice])[],
+): readonly (Choice | undefined)[] {
+  const others = choices.flatMap(([group, choice]) =>
+    group === removal ? [] : { choice, knows: createHasSeenPredicate(group) },
+  );
   const replacing = removal.fields.map(
-    ({ vector: { heads } }) => others.find(({ knows }) => heads.length > 0 && heads.every(knows))?.group,
+    ({ vector: { heads } }) => others.find(({ knows }) => heads.length > 0 && heads.every(knows))?.choice,
   );
   // Some revision must keep the removal, also where version vectors contradict each other, or no side would show it (invariant 2).
   return replacing.includes(undefined) ? replacing : [];

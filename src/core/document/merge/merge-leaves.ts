@@ -151,20 +151,17 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   const byFields = text?.isOfDocument && !history.isSynthetic && planLeafMerge({ ...input, rule: 'merge' });
   return () => {
     const fields = texts?.() ?? [];
-    if (byFields && fields.some((each) => each.text !== fields[0]!.text || each.yjs !== fields[0]!.yjs))
-      return byFields();
+    const [first] = fields;
+    const hasOtherText = ({ text, yjs }: JsonObject) => text !== first!.text || yjs !== first!.yjs;
+    if (byFields && fields.some(hasOtherText)) return byFields();
     const takesFirstText = (at: number) =>
       at in fields &&
       fields[at]!.text !== chosenBodies[at]!.text &&
       !history.isSynthetic &&
       !descendsFromTextMerge(history.graph, chosen[at]!.revision);
     const plain = sides.map((side, at) => ({ ...side, vector: withRemovals[at]!.vector }));
-    const [merged] = fields;
-    const isNewText =
-      merged &&
-      !history.isSynthetic &&
-      chosenBodies.every(({ text, yjs }) => text !== merged.text || yjs !== merged.yjs);
-    const compared = isNewText ? withWriteOfMergedText(plain, String(merged.text), history.digest) : plain;
+    const isNewText = first && !history.isSynthetic && chosenBodies.every(hasOtherText);
+    const compared = isNewText ? withWriteOfMergedText(plain, String(first.text), history.digest) : plain;
     const goals = goalsOf(sides, fields, { compared, dropped, history, takesFirstText });
     // A removal that the merge has added must be stored with it, or another replica would join the sides.
     if (!goals || (addsRemovals && !goals.every(({ recordsAllWrites }) => recordsAllWrites))) return { kind: 'kept' };

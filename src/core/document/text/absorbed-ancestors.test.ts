@@ -15,6 +15,8 @@ const edit = (body: { text: string }, text: string) =>
 const first = edit({ text: 'tea rice' }, 'tea rice');
 const [winner, absorbed] = [edit(first, 'milk tea rice'), edit(first, 'tea rice ham')];
 const ancestry = { bodies: [absorbed], text: absorbed.text };
+const ofDocument = { ...textMergeFunctions, isOfDocument: true };
+const copyOf = (node: MergingTestReplica) => new MergingTestReplica().pull(node);
 
 it('keeps the words of an ancestor that a side has never had', () => {
   const sides = [winner, edit(absorbed, 'tea rice ham jam')];
@@ -34,8 +36,6 @@ const start = 'a b c d e f';
 const seedsWithTitles = [26, 27, 136, 178, 194, 343, ...Array(sizeOfRun(10, 500)).keys()];
 
 describe('beside replicas that know only the rule `merge`', () => {
-  const ofDocument = { ...textMergeFunctions, isOfDocument: true };
-  const copyOf = (node: MergingTestReplica) => new MergingTestReplica().pull(node);
   const wordsAt = ({ sides }: MergingTestReplica) => sides.flatMap(({ text }) => String(text).split(' '));
 
   it('a merge of texts outlasts a winner that has absorbed its parents', () => {
@@ -110,12 +110,11 @@ describe('beside replicas that know only the rule `merge`', () => {
 });
 
 describe.each([
-  { of: 'the document', rule: { ...textMergeFunctions, isOfDocument: true } },
+  { of: 'the document', rule: ofDocument },
   { of: 'the database', rule: textMergeFunctions },
 ])('after the rule `merge`, the rule `text` of $of', ({ rule }) => {
   const plain = (_: { text: string }, text: string) => ({ text });
   const shown = ({ sides }: MergingTestReplica) => sides.map(({ text }) => String(text));
-  const copyOf = (node: MergingTestReplica) => new MergingTestReplica().pull(node);
 
   it.each([
     { texts: 'plain', write: plain },
