@@ -9,6 +9,7 @@ import {
   type FieldVersionVector,
   type FieldWriteId,
   generationOfWrite,
+  isMergedTextWrite,
   truncateFieldWriteHistory,
 } from './field-versions.ts';
 import { asUnverifiedWrite, isUnverifiedWrite } from './unverified-writes.ts';
@@ -26,7 +27,9 @@ export function withFewHeads<Of extends FieldVersionVector>(
   const inner = Object.entries(vector.members ?? {}).map(([name, each]) => [name, withFewHeads(each, times, digest)]);
   const members = vector.members && Object.fromEntries(inner);
   if (heads.length <= headsMax) return { ...vector, members };
-  const head = `${generationOfWrite(heads[0]!)}-${digestOfString(heads.join(), digest).slice(0, 10)}`;
+  // A deletion knows a crowd by the generation of its last edit, and the write of a merged text is one ahead of that.
+  const last = heads.find((each) => !isMergedTextWrite(each)) ?? heads[0]!;
+  const head = `${generationOfWrite(last)}-${digestOfString(heads.join(), digest).slice(0, 10)}`;
   const ms = latestWriteTime(heads, times);
   if (ms !== undefined) times.set(head, ms);
   const joint = heads.some(isUnverifiedWrite) ? asUnverifiedWrite(head) : head;

@@ -61,7 +61,12 @@ import { findOwnFields, withOwnFields } from './hidden-new-fields.ts';
 import { findOutdatedMoves } from './renamed-fields.ts';
 import { ruledMergeSides } from './ruled-revisions.ts';
 import { formatTallies } from './tallied-fields.ts';
-import { planTextFieldMerge, withWriteOfMergedText, withWritesOfOwnText } from './text-field-merge.ts';
+import {
+  planTextFieldMerge,
+  withPlaceholderText,
+  withWriteOfMergedText,
+  withWritesOfOwnText,
+} from './text-field-merge.ts';
 import {
   type DocumentHistoryReader,
   deriveFieldVersionsFromAncestors,
@@ -127,10 +132,7 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   if (live.length > 1 && sides.length < 2) return () => ({ kind: 'kept' });
   const chosen = sides.map(({ leaf }) => leaf);
   const chosenBodies = chosen.map((leaf) => bodies[live.indexOf(leaf)]!);
-  // The value of a side lacks a text that the rule merges, which would look like its removal. Its words decide nothing here.
-  const whole = sides.map((side, at) =>
-    text && 'text' in chosenBodies[at]! ? { ...side, value: { ...side.value, text: '' } } : side,
-  );
+  const whole = sides.map((side, at) => (text && 'text' in chosenBodies[at]! ? withPlaceholderText(side) : side));
   if (hasEditAgainstUpgrade(withRemovalsAsMoves(whole, history.rules))) return () => ({ kind: 'kept' });
   const withRemovals = withMissingRemovals(whole, history.rules);
   const addsRemovals = withRemovals !== whole;

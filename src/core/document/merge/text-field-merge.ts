@@ -71,6 +71,15 @@ export function planTextFieldMerge(
 }
 
 /**
+ * The value of a side lacks a text that the rule merges, which would look like its removal. The vector of the text gets listed too:
+ * that of a text which nobody has edited follows from the birth of the document only while the value has the field.
+ */
+export function withPlaceholderText<Of extends VersionedField & { readonly value: JsonObject }>(side: Of): Of {
+  const whole = { ...side, value: { ...side.value, text: '' } };
+  return { ...whole, vector: withMemberVectors(side.vector, [['text', versionedSubfieldOf(whole, 'text').vector]]) };
+}
+
+/**
  * Adds a write for a merged text to those of its parts. To the rule `merge`, a side that has seen the writes of all parts would
  * otherwise have replaced it, although that side may have none of their words (text/absorbed-ancestors.ts). The write is named after
  * the text and its writers, so that replicas agree which merge the same edits in other steps.

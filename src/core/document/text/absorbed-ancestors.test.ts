@@ -78,16 +78,51 @@ describe('beside replicas that know only the rule `merge`', () => {
     expect(wordsAt(other.resolveConflicts())).toEqual(expect.arrayContaining(['rice', 'ham']));
   });
 
-  it.for([
-    { rule: ofDocument, of: 'the document', plainShare: 0 },
-    { rule: ofDocument, of: 'the document', plainShare: 0.3 },
-    { rule: textMergeFunctions, of: 'the database', plainShare: 0.3 },
-  ])('random stories keep every word (rule of $of, plain writes: $plainShare)', ({ plainShare, rule }) => {
+  it('a merge keeps the text with which somebody else has created the document', () => {
+    const node = new MergingTestReplica().change(edit({ text: '' }, 'milk'));
+    const created = edit({ text: '' }, 'ham');
+    const edited = edit(created, 'ham jam');
+    const ben = new MergingTestReplica().change(created).change(edited);
+    node.pull(ben).resolveConflicts(ofDocument);
+    ben.change(edit(edited, 'ham jam egg')).pull(node).resolveConflicts();
+    expect(wordsAt(ben).join()).toMatch(/(?=.*milk)(?=.*egg)/);
+  });
+
+  it('a conflict keeps the text with which somebody else has created the document', () => {
+    const ann = new MergingTestReplica().change({ text: 'milk' });
+    const ben = new MergingTestReplica().change({ text: 'ham' }).change({ text: 'ham jam' }).change({ title: 1 });
+    ann.pull(ben).resolveConflicts({ ...textMergeFunctions, mergeTextFields: () => 'conflict' });
+    expect(wordsAt(ann.resolveConflicts())).toEqual(expect.arrayContaining(['milk', 'jam']));
+  });
+
+  it('a merge of the texts of a crowd ends with the deletion of their merge in other steps', () => {
+    const copyWithRules = (node: MergingTestReplica) => new MergingTestReplica({ rules: { '*': 'latest' } }).pull(node);
+    const node = copyWithRules(new MergingTestReplica()).change(first);
+    const other = copyWithRules(node);
+    const [last, ...people] = Array.from({ length: 34 }, (_, at) =>
+      copyWithRules(node).change(edit(first, `tea w${at} rice`)),
+    );
+    for (const person of people) for (const each of [node, other]) each.pull(person);
+    other.resolveConflicts(ofDocument).pull(last!).resolveConflicts(ofDocument).put(undefined);
+    expect(node.pull(last!).resolveConflicts(ofDocument).pull(other).resolveConflicts(ofDocument).sides).toEqual([]);
+  });
+
+  it.for(
+    [
+      { rule: ofDocument, of: 'the document', plainShare: 0 },
+      { rule: ofDocument, of: 'the document', plainShare: 0.3 },
+      { rule: textMergeFunctions, of: 'the database', plainShare: 0.3 },
+    ].flatMap((each) => ['once', 'by each'].map((created) => ({ ...each, created }))),
+  )('random stories keep every word (rule of $of, plain writes: $plainShare, created $created)', (story) => {
+    const { created, plainShare, rule } = story;
     for (let seed = 0; seed < sizeOfRun(15, 500); seed++) {
       const random = new SeededRandom(seed);
-      const node = new MergingTestReplica().change(edit({ text: 'a b c' }, 'a b c'));
-      const devices = [copyOf(node), copyOf(node), copyOf(node)];
-      const words: string[] = [];
+      const node = new MergingTestReplica();
+      if (created === 'once') node.change(edit({ text: 'a b c' }, 'a b c'));
+      const words = [...'abc'];
+      const devices = words.map((word) =>
+        created === 'once' ? copyOf(node) : copyOf(node).change(edit({ text: '' }, ` ${word} `)),
+      );
       function sync(device: MergingTestReplica) {
         if (random.chance(0.7)) device.pull(node).resolveConflicts(device === devices[0] ? rule : 'merge');
         node.pull(device).resolveConflicts(rule);
@@ -97,7 +132,7 @@ describe('beside replicas that know only the rule `merge`', () => {
         const [side, place] = [device.sides[0] as { text: string }, 'abc'[devices.indexOf(device)]!];
         if (kind === 'type') {
           words.push(`w${step}`);
-          const text = side.text.replace(place, `${place} w${step}`);
+          const text = side.text.replace(side.text.includes(place) ? place : /[abc]/, `$& w${step}`);
           device.change(random.chance(plainShare) ? { text, yjs: undefined } : edit(side, text));
         } else if (kind === 'title') device.change({ [place]: step });
         else if (kind === 'pull') device.pull(node).resolveConflicts();
