@@ -15,10 +15,10 @@ import { type Item, ShoppingList, sidesIn } from './shopping-list.ts';
 const world = new RuledWorld();
 
 const kinds = ['title', 'title', 'aisle', 'note', 'take', 'settle', 'sync', 'sync', 'sync', 'update'] as const;
-const steps = fc.record({ person: fc.nat(2), kind: fc.constantFrom(...kinds) });
+const steps = fc.record({ person: fc.nat(3), kind: fc.constantFrom(...kinds) });
 const stories = fc.record({
   steps: fc.array(steps, { maxLength: 24, size: 'max' }),
-  beginsUpdated: fc.tuple(fc.boolean(), fc.boolean(), fc.boolean()),
+  beginsUpdated: fc.array(fc.boolean(), { minLength: 4, maxLength: 4 }),
   counterAt: fc.nat(12),
   hasName: fc.constantFrom(true, true, false),
 });
@@ -33,7 +33,7 @@ class Model {
   /** Somebody has changed the count without having seen a change that the node took under `latest`. That one has no difference. */
   mayContestCount = false;
   readonly #rule: Rule;
-  readonly #people = [0, 1, 2].map(() => ({ pulled: 0, unsent: false }));
+  readonly #people = [0, 1, 2, 3].map(() => ({ pulled: 0, unsent: false }));
   /** The syncs that have brought the node a count, and those of them before the counter. */
   #pushes = 0;
   #uncounted = 0;
@@ -133,7 +133,7 @@ describe.each(['latest', 'conflict'] as const)("under '*': '%s'", (rule) => {
   const timeout = sizeOfRun(120_000, 1_200_000);
 
   it('the model tells how a story ends with everybody on version 2', { timeout }, () =>
-    holds(20, (story) => play({ ...story, beginsUpdated: [true, true, true] }, rule, false)),
+    holds(20, (story) => play({ ...story, beginsUpdated: [true, true, true, true] }, rule, false)),
   );
 
   it('a story ends in the same way whenever people update', { timeout }, () =>
@@ -164,4 +164,9 @@ it.each([
 it('the law holds for a new title that version 1 has replaced, beside a conflict about it', { repeats: 4 }, () => {
   const steps = stepsOf('0 title, 2 title, 2 sync, 1 sync, 1 title, 1 sync, 2 take');
   return play({ steps, beginsUpdated: [false, false, true], counterAt: 0, hasName: true }, 'conflict', false);
+});
+
+it('the law holds for an edit that is two titles behind the one that version 1 has replaced', { repeats: 4 }, () => {
+  const steps = stepsOf('3 title, 1 title, 1 sync, 0 sync, 0 take, 1 title, 1 sync, 2 sync, 2 title, 2 sync, 3 sync');
+  return play({ steps, beginsUpdated: [true, true, false, true], counterAt: 0, hasName: true }, 'conflict', false);
 });

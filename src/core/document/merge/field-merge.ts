@@ -87,7 +87,7 @@ export function survivingFieldValues(
     const newer = views.filter((other) => other.heads.length === 0 || !other.heads.every(knows));
     const replaces = (other: (typeof views)[number], head: FieldWriteId) =>
       other.knows(head) ||
-      (isMovedWrite(head) && replacesMovedWrite(other.group.vector, realWritesOf(group.vector, [head]))) ||
+      replacesMovedWrite(other.group.vector, group.vector, head) ||
       (isDefaultWrite(head) && replacesDefault(other.group.vector, group.vector));
     if (isCumulative)
       return !newer.some((other) => other.heads.length > 0 && heads.every((head) => replaces(other, head)));
@@ -115,8 +115,12 @@ export function survivingFieldValues(
 }
 
 /** See renamed-fields.ts. A field that was never there lists the birth of its object, but replaces nothing. */
-function replacesMovedWrite({ heads, past }: FieldVersionVector, real: readonly FieldWriteId[]): boolean {
-  return heads.length > 0 && real.some(createSeenWritePredicate(past));
+function replacesMovedWrite(
+  { heads, past }: FieldVersionVector,
+  moved: FieldVersionVector,
+  head: FieldWriteId,
+): boolean {
+  return isMovedWrite(head) && heads.length > 0 && realWritesOf(moved, [head]).some(createSeenWritePredicate(past));
 }
 
 /** See upgrade-writes.ts. The history of the revision does not count, because it has edits that were merged in after the person wrote. */
@@ -328,11 +332,13 @@ function findReplacingChoices(
   choices: readonly (readonly [RevisionsSharingFieldValue, Choice])[],
 ): readonly (Choice | undefined)[] {
   const others = choices.flatMap(([group, choice]) =>
-    group === removal ? [] : { choice, knows: createHasSeenPredicate(group) },
+    group === removal ? [] : { choice, knows: createHasSeenPredicate(group), written: group.vector },
   );
-  const replacing = removal.fields.map(
-    ({ vector: { heads } }) => others.find(({ knows }) => heads.length > 0 && heads.every(knows))?.choice,
-  );
+  const replacing = removal.fields.map(({ vector }) => {
+    const replaces = ({ knows, written }: (typeof others)[number]) =>
+      vector.heads.every((head) => knows(head) || replacesMovedWrite(written, vector, head));
+    return vector.heads.length > 0 ? others.find(replaces)?.choice : undefined;
+  });
   // Some revision must keep the removal, also where version vectors contradict each other, or no side would show it (invariant 2).
   return replacing.includes(undefined) ? replacing : [];
 }
