@@ -70,11 +70,17 @@ function remarkOf(manifest: PointManifest): string {
   return [chain === number && 'full', gaps].filter(Boolean).join(', ');
 }
 
-/** The interval of points that cron has made, which record none. */
+/**
+ * The interval after points that record none. Those of cron show it by their times. The last recorded interval counts as one of them,
+ * so that it holds after a single point, as a rebuild makes it.
+ */
 function medianInterval(points: readonly PointManifest[]): number {
-  const intervals = points.slice(1).flatMap(({ at, every_ms }, index) => (every_ms ? [] : [at - points[index]!.at]));
-  const median = intervals.sort((one, other) => one - other)[intervals.length >> 1] ?? Number.POSITIVE_INFINITY;
-  return Math.max(median, 60_000);
+  const seen = points
+    .slice(1)
+    .flatMap(({ at, every_ms }, index) => (every_ms || points[index]!.every_ms ? [] : [at - points[index]!.at]));
+  const recorded = points.findLast(({ every_ms }) => every_ms)?.every_ms ?? [];
+  const intervals = seen.concat(recorded).sort((one, other) => one - other);
+  return Math.max(intervals[(intervals.length - 1) >> 1] ?? Number.POSITIVE_INFINITY, 60_000);
 }
 
 export function formatPointsVerification({ chains, lostAttachments, noteFailure }: PointsVerification): string {
