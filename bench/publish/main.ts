@@ -5,8 +5,8 @@ import { Figures } from './figures.ts';
 import { inRepository, publishedFigures, publishedFiles, resultsPath } from './published.ts';
 
 const usage = `npm run bench:publish -- [RUN.json ...]
-Writes ${resultsPath}, the tables of the manual and their picture from runs of one commit, which are in dist/bench-runs/.
-Without a run, it writes the tables and the picture again from ${resultsPath}.`;
+Writes ${resultsPath}, the tables of the manual, their picture and the READMEs' ratios from runs of one commit, which are in dist/bench-runs/.
+Without a run, it writes them again from ${resultsPath}.`;
 
 function publish(paths: readonly string[]): void {
   const runs = paths.map((path) => JSON.parse(readFileSync(path, 'utf8')));

@@ -2,8 +2,8 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import type { BenchReport } from '../report.ts';
 import { Figures } from './figures.ts';
-import { headlines } from './picture.ts';
 import { inRepository, publishedFigures, publishedFiles } from './published.ts';
+import { fillReadme, readmeRows } from './readme.ts';
 
 const read = (path: string) => readFileSync(inRepository(path), 'utf8');
 const figures = publishedFigures();
@@ -13,12 +13,13 @@ describe('the published figures', () => {
     expect(read(path)).toBe(text);
   });
 
-  it.each(['README.md', 'README.ko.md'])('give %s its four ratios, and no others', (path) => {
-    expect(read(path).match(/[\d.]+×/g)).toEqual(headlines.map(({ peers }) => figures.ratio(peers[0]![1])));
+  it.each(['mongodb', 'postgres', 'etcd'])('show in the README a row in which Tercet is behind %s', (peer) => {
+    const ratios = readmeRows.filter((row) => row.includes(peer)).map((row) => Number.parseFloat(figures.ratio(row)));
+    expect(Math.min(...ratios)).toBeLessThan(1);
   });
 
-  it('have a headline in which Tercet is behind', () => {
-    expect(Math.min(...headlines.map(({ peers }) => Number.parseFloat(figures.ratio(peers[0]![1]))))).toBeLessThan(1);
+  it('refuse a README with a further ratio', () => {
+    expect(() => fillReadme(`${read('README.md')} 2×`, figures)).toThrow(`has ${readmeRows.length + 1} ratios`);
   });
 });
 

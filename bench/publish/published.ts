@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { Figures } from './figures.ts';
 import { describeRuns, listCommands } from './method.ts';
 import { drawPicture } from './picture.ts';
+import { fillReadme } from './readme.ts';
 import { tablesOf } from './tables.ts';
 
 export const resultsPath = 'bench/results.json';
@@ -15,8 +16,10 @@ const block = /(?<=^<!-- figures: (\S+) -->\n)[\s\S]*?(?=^<!-- end -->)/gm;
 
 export const inRepository = (path: string) => new URL(`../../${path}`, import.meta.url);
 
+const read = (path: string) => readFileSync(inRepository(path), 'utf8');
+
 export function publishedFigures(): Figures {
-  return new Figures(JSON.parse(readFileSync(inRepository(resultsPath), 'utf8')));
+  return new Figures(JSON.parse(read(resultsPath)));
 }
 
 function fillPage(page: string, figures: Figures): string {
@@ -34,7 +37,8 @@ function fillPage(page: string, figures: Figures): string {
 /** The text that each file must have, by its path. */
 export function publishedFiles(figures: Figures): ReadonlyMap<string, string> {
   return new Map([
-    [pagePath, fillPage(readFileSync(inRepository(pagePath), 'utf8'), figures)],
+    [pagePath, fillPage(read(pagePath), figures)],
+    ...['README.md', 'README.ko.md'].map((path) => [path, fillReadme(read(path), figures)] as const),
     [picturePath, drawPicture(figures)],
     [resultsPath, `${JSON.stringify(figures.runs, undefined, 1)}\n`],
   ]);

@@ -94,7 +94,6 @@ function byStrategy(
 }
 
 function programTables(figures: Figures): Record<string, string> {
-  if (!figures.runs.some(({ settings }) => settings.parts.includes('programs'))) return {};
   const tableFor = (callers: number, title: string) => {
     const lines = programMeasurements
       .filter((measurement) => measurement.callers === callers)
