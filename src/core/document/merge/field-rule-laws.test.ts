@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { sizeOfRun } from '../../../../test/runner/cases.ts';
 import { MergingTestReplica } from '../../../../test/support/merging-replicas.ts';
 import type { RevisionId } from '../graph/revision.ts';
@@ -199,6 +199,36 @@ it('shows the right value or a conflict where PouchDB writes and relays, and rep
   // A rule that never merged would pass the property, too.
   expect(judged - contested).toBeGreaterThan(judged / 4);
 }, 600_000);
+
+describe('two sides that each take back a vote from before they parted', () => {
+  const withVotes = (participant: Participant, votes: number) => {
+    participant.write({ ...participant.cards[0]!, votes }, { votes: votes - participant.cards[0]!.votes }, 0);
+    return participant;
+  };
+  const expectRightOrContested = ({ cards, lawful }: Participant) => {
+    if (cards.length === 1) expect(cards[0]!.votes).toBe(lawful.votes);
+    else expect(cards).toHaveLength(2);
+  };
+
+  it('are not taken for unchanged when the rule comes later, beside a third side', () => {
+    const [node, ann, ben, eve] = begin(4, {}) as [Participant, Participant, Participant, Participant];
+    ben.pull(withVotes(ann, 4));
+    ben.replica.change({ title: 1 });
+    eve.replica.change({ note: 1 });
+    node.pull(withVotes(ann, 3)).pull(withVotes(ben, 3)).pull(eve).replica.rules = rules;
+    node.replica.resolveConflicts();
+    expectRightOrContested(node);
+  });
+
+  it('are not taken for unchanged if no node has had that vote of PouchDB', () => {
+    const [node] = begin(1) as [Participant];
+    const ann = withVotes(new Participant({ keepsFieldVersions: false }).pull(node), 4);
+    const ben = new Participant({ keepsFieldVersions: false }).pull(ann);
+    ben.replica.change({ title: 1 });
+    node.pull(withVotes(ann, 3)).pull(withVotes(ben, 3)).replica.resolveConflicts();
+    expectRightOrContested(node);
+  });
+});
 
 it.each([
   ['an edit that no deletion had seen', rules],

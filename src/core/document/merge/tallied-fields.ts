@@ -100,11 +100,15 @@ export function withTalliesAfterEdit(
   scope: FieldRuleScope,
   edit: TalliedEdit & Pick<FieldWriteIdOptions, 'isUpgrade'>,
 ): FieldVersions {
+  const skipped = new Set(edit.skipped);
+  const isSkipped = (writeId: FieldWriteId) => skipped.has(splitFieldWriteId(writeId)[0]);
   return mapTalliedFields(own, parents, scope, (field, before, rule) => {
     const start = talliedValueBefore(field.value, before, rule);
     const isMoved = edit.isUpgrade && start && canonicalStoredJson(start.value) !== canonicalStoredJson(field.value);
     const isOwn = start !== undefined && !isMoved && !hasBorrowedWrites(field, before);
-    return { ...field.vector, tally: isOwn ? tallyAfterEdit(start, field.value, edit) : undefined };
+    const hasSkippedChange = rule === 'counter' && listVersionVectorWriteIds(field.vector).some(isSkipped);
+    const tally = isOwn ? tallyAfterEdit(start, field.value, { ...edit, hasSkippedChange }) : undefined;
+    return { ...field.vector, tally };
   });
 }
 

@@ -47,6 +47,8 @@ export interface TalliedEdit {
   readonly writeId: FieldWriteId;
   /** Earlier edits whose contents are unknown, so that this one includes their differences. */
   readonly skipped?: readonly FieldWriteId[];
+  /** One of the skipped edits has changed the value. Another side may have that edit too, so it is listed even if the sum is 0. */
+  readonly hasSkippedChange?: boolean;
   /** Whether this edit may continue the run that ends with the edit `last`. */
   readonly continues?: (last: FieldWriteId) => boolean;
 }
@@ -130,7 +132,7 @@ function indexesOf(array: readonly unknown[]): Map<string, number> {
 
 /** Records the difference between the value before an edit and after it. */
 export function tallyAfterEdit(before: TalliedValue, value: unknown, edit: TalliedEdit): Tally {
-  const { continues, skipped = [], writeId } = edit;
+  const { continues, hasSkippedChange, skipped = [], writeId } = edit;
   const { tally } = before;
   // Generations order a run. A merge copies a tally into the other sides of a conflict, whose generations may be lower.
   const last = Object.keys(tally.runs).find(
@@ -139,7 +141,7 @@ export function tallyAfterEdit(before: TalliedValue, value: unknown, edit: Talli
   const own = last === undefined ? writeId : `${writeId}~${runOf(last)}`;
   const { amount = 0n, isChanged, items } = differenceOf(before, value, own);
   // An edit of another field continues the run too, because the writer's next edit can continue only this one.
-  if (last === undefined && !isChanged) return { ...tally, items };
+  if (last === undefined && !isChanged && !hasSkippedChange) return { ...tally, items };
   const runs = { ...tally.runs, [own]: formatAmount(amount + amountOf(last && tally.runs[last])) };
   if (last !== undefined) delete runs[last];
   for (const each of skipped) runs[each] = `@${runOf(writeId)}`;
