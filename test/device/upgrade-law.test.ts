@@ -9,16 +9,19 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { sizeOfRun } from '../runner/cases.ts';
+import { knownDefect } from '../support/known-defect.ts';
 import { noNetwork, RuledWorld } from './ruled-world.ts';
 import { type Item, ShoppingList, sidesIn } from './shopping-list.ts';
 
 const world = new RuledWorld();
 
 const kinds = ['title', 'title', 'aisle', 'note', 'take', 'settle', 'sync', 'sync', 'sync', 'update'] as const;
-const steps = fc.record({ person: fc.nat(3), kind: fc.constantFrom(...kinds) });
+/** Some faults take a fourth person, but the few stories of a short run would seldom bring four together. */
+const peopleCount = sizeOfRun(3, 4);
+const steps = fc.record({ person: fc.nat(peopleCount - 1), kind: fc.constantFrom(...kinds) });
 const stories = fc.record({
   steps: fc.array(steps, { maxLength: 24, size: 'max' }),
-  beginsUpdated: fc.array(fc.boolean(), { minLength: 4, maxLength: 4 }),
+  beginsUpdated: fc.tuple(...Array.from({ length: peopleCount }, () => fc.boolean())),
   counterAt: fc.nat(12),
   hasName: fc.constantFrom(true, true, false),
 });
@@ -133,7 +136,7 @@ describe.each(['latest', 'conflict'] as const)("under '*': '%s'", (rule) => {
   const timeout = sizeOfRun(120_000, 1_200_000);
 
   it('the model tells how a story ends with everybody on version 2', { timeout }, () =>
-    holds(20, (story) => play({ ...story, beginsUpdated: [true, true, true, true] }, rule, false)),
+    holds(20, (story) => play({ ...story, beginsUpdated: story.beginsUpdated.map(() => true) }, rule, false)),
   );
 
   it('a story ends in the same way whenever people update', { timeout }, () =>
@@ -169,4 +172,20 @@ it('the law holds for a new title that version 1 has replaced, beside a conflict
 it('the law holds for an edit that is two titles behind the one that version 1 has replaced', { repeats: 4 }, () => {
   const steps = stepsOf('3 title, 1 title, 1 sync, 0 sync, 0 take, 1 title, 1 sync, 2 sync, 2 title, 2 sync, 3 sync');
   return play({ steps, beginsUpdated: [true, true, false, true], counterAt: 0, hasName: true }, 'conflict', false);
+});
+
+it('an offline choice of the other side of a conflict drops the count that its person has just changed', async () => {
+  const list = await ShoppingList.create(world, { count: 'counter', '*': 'conflict' }, { count: 100 });
+  const [anna, ben] = [await list.person(true), await list.person(true)];
+  await anna.patch({ set: { note: 'cold' } });
+  await ben.patch({ set: { note: 'warm' } });
+  for (const person of [ben, anna]) await person.sync();
+  await anna.patch({ increment: { count: -5 } });
+  await anna.tab(noNetwork, async (items) => {
+    const [conflict] = await Array.fromAsync(items.conflicts());
+    await items.settle(conflict!, { keep: conflict!.sides[1]!.rev });
+  });
+  const sides = await list.sidesAfter(anna, ben);
+  expect(sides).toHaveLength(1);
+  knownDefect(() => expect(sides[0]!.count).toBe(95));
 });
