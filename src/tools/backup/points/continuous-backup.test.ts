@@ -279,13 +279,15 @@ A gap is more than 3 times the interval between points. Only --verify reads the 
 });
 
 test('--list expects the interval of --every after a single point, and that of cron after several', async () => {
-  const { target } = await targetWithPoints([0, minuteMs], { everyMs: minuteMs });
+  const { target } = await targetWithPoints([0, minuteMs]);
+  const addSinglePoint = async (afterMs: number) =>
+    target.addPoint(await target.start({ everyMs: undefined }), afterMs);
   const gaps = async () => (await listOf(target)).match(/gap of .*/g);
-  await target.addPoint(await target.start(), 600 * minuteMs);
+  await addSinglePoint(600 * minuteMs);
   target.clock.jump(60 * minuteMs);
   expect(await gaps()).toEqual(['gap of 10 hours', 'gap of 60 minutes until now']);
-  await target.addPoint(await target.start(), 0);
-  await target.addPoint(await target.start(), 60 * minuteMs);
+  await addSinglePoint(0);
+  await addSinglePoint(60 * minuteMs);
   expect(await gaps()).toEqual(['gap of 10 hours']);
 });
 
