@@ -8,6 +8,7 @@
 
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { collect } from '../client/scene.ts';
 import { sizeOfRun } from '../runner/cases.ts';
 import { knownDefect } from '../support/known-defect.ts';
 import { noNetwork, RuledWorld } from './ruled-world.ts';
@@ -182,7 +183,7 @@ it('an offline choice of the other side of a conflict drops the count that its p
   for (const person of [ben, anna]) await person.sync();
   await anna.patch({ increment: { count: -5 } });
   await anna.tab(noNetwork, async (items) => {
-    const [conflict] = await Array.fromAsync(items.conflicts());
+    const [conflict] = await collect(items.conflicts());
     await items.settle(conflict!, { keep: conflict!.sides[1]!.rev });
   });
   const sides = await list.sidesAfter(anna, ben);
