@@ -1,8 +1,14 @@
 /** Parses and stores the documents of an app's `put`, `bulk` and similar calls in the browser's offline replica. */
 
 import type { AttachmentStub } from '../../../core/document/document.ts';
+import type { RevisionId } from '../../../core/document/graph/revision.ts';
+import { revisionGraphNodeOf } from '../../../core/document/graph/revision-graph.ts';
 import { hasSameTextContent } from '../../../core/document/same-content.ts';
-import { removedSyncedDocument, type SyncedRevision } from '../../../core/sync/synced-document.ts';
+import {
+  parseRevisionHistory,
+  removedSyncedDocument,
+  type SyncedRevision,
+} from '../../../core/sync/synced-document.ts';
 import type { RequestError } from '../../client/client-errors.ts';
 import type { RemovedSides } from '../../client/documents/removal.ts';
 import { generateAscendingId } from '../../client/ids/random-ids.ts';
@@ -136,7 +142,8 @@ function planWrite(
   added: readonly AttachmentStub[],
 ): WritePlan {
   const { deleted, seenSidesOf, sides } = document;
-  const base = presentRevisionOf(entry, document.base);
+  const named = presentRevisionOf(entry, document.base);
+  const base = (deleted && sides !== 'all' && findMergedSide(entry, named, sides === 'if_winner')) || named;
   const ender = deleted && entry.versions.find(({ ends }) => ends?.some((rev) => rev === base));
   if (ender && (sides !== 'all' || deviceEntryLiveLeaves(entry).length === 0))
     return { kind: 'already_deleted', rev: ender.rev };
@@ -157,6 +164,24 @@ function planWrite(
   // A program uploads an equal content again to repair one that the nodes have lost.
   const mayBeSkipped = document.ifChanged && added.length === 0;
   return mayBeSkipped && changesNothing(entry, edit) ? { kind: 'unchanged', rev: base! } : { kind: 'edit', edit };
+}
+
+/**
+ * The side that the rule has made of a revision, by giving it the changes of other sides. Its contested values are still those
+ * that the program wants to delete.
+ * @param isLoser the removal of the winner would take along sides that the program has not seen
+ */
+function findMergedSide(entry: DeviceDocumentEntry, named: string | undefined, isLoser: boolean): string | undefined {
+  if (entry.sides < 2) return undefined;
+  const graph = parseRevisionHistory(entry.history);
+  const continuesNamed = (rev: RevisionId): boolean => {
+    const version = findRevisionInDeviceEntry(entry, rev);
+    // An unsent edit keeps its version if a merge follows it.
+    const isMerge = version ? version.isMerge : entry.unsent?.includes(rev);
+    const [parent, ...others] = isMerge ? revisionGraphNodeOf(graph, rev).parents : [];
+    return parent !== undefined && others.length === 0 && (parent === named || continuesNamed(parent));
+  };
+  return deviceEntryLiveLeaves(entry).find(({ rev }, rank) => !(isLoser && rank === 0) && continuesNamed(rev))?.rev;
 }
 
 /** Undefined when the write may not follow `base`. Only a removal that names the winner takes the other sides along. */
