@@ -8,9 +8,7 @@
 
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { collect } from '../client/scene.ts';
 import { sizeOfRun } from '../runner/cases.ts';
-import { knownDefect } from '../support/known-defect.ts';
 import { noNetwork, RuledWorld } from './ruled-world.ts';
 import { type Item, ShoppingList, sidesIn } from './shopping-list.ts';
 
@@ -175,18 +173,12 @@ it('the law holds for an edit that is two titles behind the one that version 1 h
   return play({ steps, beginsUpdated: [true, true, false, true], counterAt: 0, hasName: true }, 'conflict', false);
 });
 
-it('an offline choice of the other side of a conflict drops the count that its person has just changed', async () => {
-  const list = await ShoppingList.create(world, { count: 'counter', '*': 'conflict' }, { count: 100 });
-  const [anna, ben] = [await list.person(true), await list.person(true)];
-  await anna.patch({ set: { note: 'cold' } });
-  await ben.patch({ set: { note: 'warm' } });
-  for (const person of [ben, anna]) await person.sync();
-  await anna.patch({ increment: { count: -5 } });
-  await anna.tab(noNetwork, async (items) => {
-    const [conflict] = await collect(items.conflicts());
-    await items.settle(conflict!, { keep: conflict!.sides[1]!.rev });
-  });
-  const sides = await list.sidesAfter(anna, ben);
-  expect(sides).toHaveLength(1);
-  knownDefect(() => expect(sides[0]!.count).toBe(95));
+it('the law holds for a count and a note on two sides of a conflict that is then settled', { repeats: 4 }, () => {
+  const steps = stepsOf('2 note, 1 note, 1 sync, 2 sync, 2 take, 2 note, 2 settle');
+  return play({ steps, beginsUpdated: [true, true, true], counterAt: 3, hasName: true }, 'conflict', false);
+});
+
+it('the law holds for a replaced title whose side wins, beside one that version 1 has replaced', { repeats: 8 }, () => {
+  const steps = stepsOf('1 title, 1 sync, 3 title, 0 sync, 0 title, 3 update, 3 sync, 0 title, 3 title, 0 sync');
+  return play({ steps, beginsUpdated: [false, true, false, false], counterAt: 1, hasName: true }, 'conflict', false);
 });

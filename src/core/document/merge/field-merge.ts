@@ -318,7 +318,9 @@ function choiceOf(fields: readonly VersionedField[], context: FieldMergeContext)
     // A side that showed another value than that of its ancestor would seem to have replaced it.
     const inherited = ([{ vector }]: (typeof choices)[number]) =>
       [...vector.heads, ...realWritesOf(vector)].some(revisionKey);
-    const choice = own.get(revisionKey) ?? (choices.find(inherited) ?? first)[1];
+    // Without its old name, a value that this name hides would show again. So such a side follows another one that lacks the name.
+    const fellow = renamed.has(revisionKey) ? [...renamed].find((each) => own.has(each)) : undefined;
+    const choice = own.get(revisionKey) ?? choices.find(inherited)?.[1] ?? (fellow && own.get(fellow)) ?? first[1];
     return choice(revisionKey, visible.add(choice));
   };
 }
