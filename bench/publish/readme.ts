@@ -1,12 +1,12 @@
 /** The ratios in the READMEs. Their sentences are written by hand, in two languages, and only the ratios come from the results. */
 
-import { manyCallers } from '../programs/rows.ts';
+import { manyCallers, programRowsOf } from '../programs/rows.ts';
 import type { Work } from '../programs/works.ts';
 import type { RowId } from '../rows.ts';
 import type { Figures } from './figures.ts';
 
 const besideBoth = (callers: number, works: readonly Work[]) =>
-  works.flatMap((work): RowId[] => [`programs-${work}-${callers}-mongodb`, `programs-${work}-${callers}-postgres`]);
+  works.flatMap((work) => programRowsOf('tercet', { work, callers }));
 
 /** In the order in which a README has them. */
 export const readmeRows: readonly RowId[] = [

@@ -205,7 +205,7 @@ describe('two sides that each take back a vote from before they parted', () => {
     participant.write({ ...participant.cards[0]!, votes }, { votes: votes - participant.cards[0]!.votes }, 0);
     return participant;
   };
-  const expectRightOrContested = ({ cards, lawful }: Participant) => {
+  const expectRightVotesOrTwoSides = ({ cards, lawful }: Participant) => {
     if (cards.length === 1) expect(cards[0]!.votes).toBe(lawful.votes);
     else expect(cards).toHaveLength(2);
   };
@@ -217,7 +217,7 @@ describe('two sides that each take back a vote from before they parted', () => {
     eve.replica.change({ note: 1 });
     node.pull(withVotes(ann, 3)).pull(withVotes(ben, 3)).pull(eve).replica.rules = rules;
     node.replica.resolveConflicts();
-    expectRightOrContested(node);
+    expectRightVotesOrTwoSides(node);
   });
 
   it('are not taken for unchanged if no node has had that vote of PouchDB', () => {
@@ -226,7 +226,7 @@ describe('two sides that each take back a vote from before they parted', () => {
     const ben = new Participant({ keepsFieldVersions: false }).pull(ann);
     ben.replica.change({ title: 1 });
     node.pull(withVotes(ann, 3)).pull(withVotes(ben, 3)).replica.resolveConflicts();
-    expectRightOrContested(node);
+    expectRightVotesOrTwoSides(node);
   });
 });
 
