@@ -22,6 +22,7 @@ import {
 import { basename, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { buildSync } from 'esbuild';
+import { packageVersion } from '../../src/core/runtime/version.ts';
 
 export const root = fileURLToPath(new URL('../..', import.meta.url)).replace(/[/\\]$/, '');
 
@@ -56,8 +57,10 @@ function build(): string {
   return finish(unfinished, directory);
 }
 
+/** The one before the present version, also once that is released: an upgrade to the same source would show nothing. */
 export function lastReleaseVersion(): string {
-  return Object.keys(JSON.parse(readFileSync(join(root, 'releases.json'), 'utf8'))).at(-1)!;
+  const versions = Object.keys(JSON.parse(readFileSync(join(root, 'releases.json'), 'utf8')));
+  return versions.findLast((version) => version !== packageVersion)!;
 }
 
 /**
