@@ -45,7 +45,7 @@ async function make() {
   mkdirSync(directory, { recursive: true });
   writeFileSync(`${target}.new`, gzipSync(lines, { level: 9 }));
   renameSync(`${target}.new`, target);
-  const attribution = 'Public holidays from date-holidays, which relies on Wikipedia; CC BY-SA 3.0, see NOTICE';
+  const attribution = 'Public holidays from date-holidays, which relies on Wikipedia; CC BY-SA 4.0, see NOTICE';
   writeFileSync(about, `${JSON.stringify({ source, years, events: events.size, attribution }, null, 2)}\n`);
   tell(
     `Making the sample calendar: ${events.size.toLocaleString('en')} public holidays of ${countries.length} countries, ` +

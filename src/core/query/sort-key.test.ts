@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
@@ -13,6 +14,14 @@ const compare = (a: unknown, b: unknown) => Math.sign(Buffer.compare(keys.encode
 const collator = new Intl.Collator('en', { usage: 'sort', sensitivity: 'variant', numeric: false });
 
 describe('the order of texts', () => {
+  // Stored index rows have these weights. With those of another release of `cldr`, queries would miss them.
+  it('comes from the table with which nodes have written their indexes', () => {
+    const { ideographs, weights } = loadCollationTable();
+    expect(hash('sha256', JSON.stringify([weights, ideographs]))).toBe(
+      '3bb0da309444b8cf1bc4c738f564a98585292e4ca457deec7f34a7f84a7dab10',
+    );
+  });
+
   it('is that of the official collation test', () => {
     const cldr = dirname(createRequire(import.meta.url).resolve('cldr/package.json'));
     const file = join(cldr, '3rdparty/cldr/common/uca/CollationTest_CLDR_NON_IGNORABLE_SHORT.txt');
