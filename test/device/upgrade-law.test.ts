@@ -8,6 +8,8 @@
 
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { ConflictError, type DeviceDatabase } from '../../src/sdk/device/device.ts';
+import { collect } from '../client/scene.ts';
 import { sizeOfRun } from '../runner/cases.ts';
 import { noNetwork, RuledWorld } from './ruled-world.ts';
 import { type Item, ShoppingList, sidesIn } from './shopping-list.ts';
@@ -28,9 +30,10 @@ type Story = typeof stories extends fc.Arbitrary<infer Each> ? Each : never;
 type Rule = 'latest' | 'conflict';
 
 const textFields = ['title', 'aisle', 'note'] as const;
+type TextField = (typeof textFields)[number];
 
 class Model {
-  readonly values: Record<(typeof textFields)[number], (string | undefined)[]>;
+  readonly values: Record<TextField, (string | undefined)[]>;
   count = 100;
   /** Somebody has changed the count without having seen a change that the node took under `latest`. That one has no difference. */
   mayContestCount = false;
@@ -45,7 +48,7 @@ class Model {
     this.values = { title: [first.name], aisle: ['none'], note: [undefined] };
   }
 
-  write(field: keyof Model['values'], seen: readonly unknown[], value: string): void {
+  write(field: TextField, seen: readonly unknown[], value: string): void {
     this.values[field] = [
       ...this.values[field].filter((each) => this.#rule === 'conflict' && !seen.includes(each)),
       value,
@@ -88,19 +91,19 @@ async function play({ beginsUpdated, counterAt, hasName, steps }: Story, rule: R
       await person.patch({ increment: { count: -at - 1 } });
       model.take(index, at + 1);
     } else if (kind === 'settle') {
-      await person.tab(noNetwork, async (items) => {
-        for await (const conflict of items.conflicts()) {
-          if (model.mayContestCount) return;
-          const merged: Record<string, unknown> = { ...conflict.sides[0]!.document };
-          for (const field of textFields) {
-            const seen = conflict.sides.map(({ document }) => list.upgrade(document)[field]);
-            if (new Set(seen).size === 1) continue;
-            merged[nameOf(field)] = `${field} ${at} by ${index}`;
-            model.write(field, seen, `${field} ${at} by ${index}`);
-          }
-          await items.settle(conflict, { merged });
-        }
-      });
+      const settle = async (items: DeviceDatabase<Item>) => {
+        const [conflict] = await collect(items.conflicts());
+        if (!conflict || model.mayContestCount) return;
+        const valuesOf = (field: TextField) => conflict.sides.map(({ document }) => list.upgrade(document)[field]);
+        const contested = textFields.filter((field) => new Set(valuesOf(field)).size > 1);
+        const chosen = Object.fromEntries(contested.map((field) => [nameOf(field), `${field} ${at} by ${index}`]));
+        await items.settle(conflict, { merged: { ...conflict.sides[0]!.document, ...chosen } });
+        for (const field of contested) model.write(field, valuesOf(field), chosen[nameOf(field)]!);
+      };
+      // A choice fails once if it differs from a write that not all sides had.
+      await person.tab(noNetwork, (items) =>
+        settle(items).catch((error) => (error instanceof ConflictError ? settle(items) : Promise.reject(error))),
+      );
     } else if (kind !== 'sync') {
       const value = `${kind} ${at} by ${index}`;
       const seen = await person.tab(noNetwork, async (items) => {

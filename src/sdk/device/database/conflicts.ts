@@ -14,7 +14,6 @@ import { upgraded } from '../core/upgraded-parents.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
 import { compileDeviceSelector } from './compiled-query.ts';
 import type { OpenedDeviceDatabase } from './open-device-database.ts';
-import { WriteSpreader } from './spread-writes.ts';
 import { type IncomingDocumentWrite, parseDocumentWrite } from './writes.ts';
 
 /** The latest conflict first. */
@@ -27,16 +26,9 @@ export async function* followDeviceConflicts<Body>(
   const isInView = (entry: DeviceDocumentEntry) =>
     !ofView || deviceEntryLiveLeaves(entry).some((side) => matches(database.documentOf(entry.id, side)));
   let previous: Map<DeviceDocumentEntry, Conflict<Body>> | undefined;
-  const spreader = new WriteSpreader();
-  for await (const _ of watchChangedDocumentIds(database, call)) {
-    const { replica } = database.link;
-    while (replica.pending().some((entry) => spreader.isDue(entry))) await spreader.spread(replica);
-    // Another person may have signed in meanwhile.
-    if (replica !== database.link.replica) continue;
-    const { facts } = replica.pages;
-    const entries = replica
-      .pending()
-      .filter((entry) => distinctSidesOf(entry, facts).length > 1 && !spreader.isEnding(entry) && isInView(entry))
+  for await (const [{ facts, pending }] of watchChangedDocumentIds(database, call)) {
+    const entries = [...pending.values()]
+      .filter((entry) => distinctSidesOf(entry, facts).length > 1 && isInView(entry))
       .sort((a, b) => b.sequence! - a.sequence!);
     if (previous?.size === entries.length && entries.every((entry) => previous?.has(entry))) continue;
     previous = new Map(entries.map((entry) => [entry, previous?.get(entry) ?? conflictOf(database, entry, facts)]));
@@ -96,5 +88,5 @@ export async function resolvingWriteOf<Body extends object>(
     keyOf(distinctSidesOf(present, pages.facts)) === seen
       ? deviceEntryLiveLeaves(present).map(({ rev }) => rev)
       : undefined;
-  return { ...incoming, body, seenSidesOf };
+  return { ...incoming, body, seenSidesOf, keptSide: kept?.rev };
 }

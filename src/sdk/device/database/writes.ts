@@ -1,14 +1,8 @@
 /** Parses and stores the documents of an app's `put`, `bulk` and similar calls in the browser's offline replica. */
 
 import type { AttachmentStub } from '../../../core/document/document.ts';
-import type { RevisionId } from '../../../core/document/graph/revision.ts';
-import { revisionGraphNodeOf } from '../../../core/document/graph/revision-graph.ts';
 import { hasSameTextContent } from '../../../core/document/same-content.ts';
-import {
-  parseRevisionHistory,
-  removedSyncedDocument,
-  type SyncedRevision,
-} from '../../../core/sync/synced-document.ts';
+import { removedSyncedDocument, type SyncedRevision } from '../../../core/sync/synced-document.ts';
 import type { RequestError } from '../../client/client-errors.ts';
 import type { RemovedSides } from '../../client/documents/removal.ts';
 import { generateAscendingId } from '../../client/ids/random-ids.ts';
@@ -23,6 +17,7 @@ import {
 } from '../core/document-entry.ts';
 import { applyDeviceEdit, type DeviceEdit, parentRevisionsForEdit } from '../core/edits.ts';
 import { hasOnlyEditsOf } from '../core/equal-merges.ts';
+import { catchUpChoice } from '../core/outdated-choices.ts';
 import { applyOwnEdit, changesNothing } from '../core/own-edits.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
 import {
@@ -44,6 +39,8 @@ export interface IncomingDocumentWrite {
   readonly isCopy?: boolean;
   /** Of a write that resolves a conflict: its parents. Undefined when the entry has other sides than the person saw. */
   readonly seenSidesOf?: typeof parentRevisionsForEdit;
+  /** Of such a write: the side whose content it has, if the person has chosen one. */
+  readonly keptSide?: string | undefined;
   /** Of a call of `remove`. */
   readonly sides?: RemovedSides;
   /** Of a removal by a program that shows conflicts. A side with another content has arrived since, and stays. */
@@ -65,6 +62,8 @@ type WritePlan =
   | { readonly kind: 'conflict' }
   | { readonly kind: 'missing_attachment'; readonly name: string }
   | { readonly kind: 'edit'; readonly edit: DeviceEdit };
+
+const outdatedChoiceReason = 'The choice lacks a write that all sides have now. List the conflict again.';
 
 /** Copies the document, so that the program may change it at once. */
 export function parseDocumentWrite(document: New<object>, strictness: JsonStrictness): IncomingDocumentWrite {
@@ -111,9 +110,12 @@ export async function writeDeviceDocuments(
         case 'missing_attachment':
           return { id, failure: missingAttachmentError(plan.name) };
         case 'edit': {
-          const { entry, rev } = applyOwnEdit(before, plan.edit, context);
-          changed.set(id, entry);
-          return { id, rev };
+          const [present, edit] = document.seenSidesOf
+            ? catchUpChoice(before, plan.edit, document.keptSide, context)
+            : [before, plan.edit];
+          const made = edit && applyOwnEdit(present, edit, context);
+          changed.set(id, made?.entry ?? present);
+          return made ? { id, rev: made.rev } : { id, failure: updateConflictError(outdatedChoiceReason) };
         }
       }
     };
@@ -142,8 +144,7 @@ function planWrite(
   added: readonly AttachmentStub[],
 ): WritePlan {
   const { deleted, seenSidesOf, sides } = document;
-  const named = presentRevisionOf(entry, document.base);
-  const base = (deleted && sides !== 'all' && findMergedSide(entry, named, sides === 'if_winner')) || named;
+  const base = presentRevisionOf(entry, document.base);
   const ender = deleted && entry.versions.find(({ ends }) => ends?.some((rev) => rev === base));
   if (ender && (sides !== 'all' || deviceEntryLiveLeaves(entry).length === 0))
     return { kind: 'already_deleted', rev: ender.rev };
@@ -164,24 +165,6 @@ function planWrite(
   // A program uploads an equal content again to repair one that the nodes have lost.
   const mayBeSkipped = document.ifChanged && added.length === 0;
   return mayBeSkipped && changesNothing(entry, edit) ? { kind: 'unchanged', rev: base! } : { kind: 'edit', edit };
-}
-
-/**
- * The side that the rule has made of a revision, by giving it the changes of other sides. Its contested values are still those
- * that the program wants to delete.
- * @param isLoser the removal of the winner would take along sides that the program has not seen
- */
-function findMergedSide(entry: DeviceDocumentEntry, named: string | undefined, isLoser: boolean): string | undefined {
-  if (entry.sides < 2) return undefined;
-  const graph = parseRevisionHistory(entry.history);
-  const continuesNamed = (rev: RevisionId): boolean => {
-    const version = findRevisionInDeviceEntry(entry, rev);
-    // An unsent edit keeps its version if a merge follows it.
-    const isMerge = version ? version.isMerge : entry.unsent?.includes(rev);
-    const [parent, ...others] = isMerge ? revisionGraphNodeOf(graph, rev).parents : [];
-    return parent !== undefined && others.length === 0 && (parent === named || continuesNamed(parent));
-  };
-  return deviceEntryLiveLeaves(entry).find(({ rev }, rank) => !(isLoser && rank === 0) && continuesNamed(rev))?.rev;
 }
 
 /** Undefined when the write may not follow `base`. Only a removal that names the winner takes the other sides along. */
