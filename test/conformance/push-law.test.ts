@@ -33,10 +33,12 @@ test('a push makes every database match the file, from any state', {
   timeout: sizeOfRun(120_000, 1_800_000),
 }, async () => {
   const { addAccount, as, create, must, push } = await openPushWorld();
-  await addAccount('anna', 'root');
   let stories = 0;
   const story = fc.property(fc.array(files, { minLength: 2, maxLength: 4 }), async (versions) => {
     const name = `story${++stories}`;
+    // One person may create only so many databases a minute.
+    const person = `person${stories}`;
+    await addAccount(person, 'root');
     const settingsOf = (database: string) => must('root', `GET /${database}/_replication`);
     /** The model: the strategy and the `n` of each database. */
     const placed = new Map<string, { strategy: string; n: number | undefined }>();
@@ -56,7 +58,7 @@ test('a push makes every database match the file, from any state', {
       const { needsSwitch } = await push(app, { maySwitch });
       expect((await push(app, { maySwitch })).writes).toEqual([]);
 
-      for (const database of [...(placed.has(name) ? [] : [name]), await create('anna', name)]) {
+      for (const database of [...(placed.has(name) ? [] : [name]), await create(person, name)]) {
         placed.set(database, { strategy: 'new', n: undefined });
         await must('root', `PUT /${database}/kept`, { count: 1 });
       }
