@@ -34,6 +34,21 @@ function createDisk() {
   return { store: createMemoryStore({ sync: () => nextTick() }), identity: randomUUID() };
 }
 
+/** The nodes share one process. One that read all its databases without a pause would stop the leader, which then steps down. */
+function withPausesInScans<Store extends KeyValueStore>(store: Store): Store {
+  const scan = store.scan.bind(store);
+  async function* withPauses(chunks: ReturnType<typeof scan>) {
+    let isFirst = true;
+    for await (const chunk of chunks) {
+      if (!isFirst) await nextTick();
+      isFirst = false;
+      yield chunk;
+    }
+  }
+  store.scan = (...call) => withPauses(scan(...call));
+  return store;
+}
+
 async function ask(node: string, method: string, path: string) {
   const response = await nodes.get(node)!.fetch(path, { method, ...(method === 'PUT' && { body: '{}' }) });
   return { status: response.status, json: await response.json() };
@@ -52,7 +67,7 @@ async function startCluster(region: string | undefined) {
   const common = { memory: true, peers, cluster: randomUUID(), logLevel: 'silent', ...(region && { region }) } as const;
   const start = async (name: string) => {
     const disk = disks.get(name)!;
-    disk.store = disk.store.crash();
+    disk.store = withPausesInScans(disk.store.crash());
     const machine = { ...nodePlatformOf(common), openStore: async () => Object.assign(disk.store, disk) };
     nodes.set(name, await openNode(withNodePlatform(machine, { ...common, name, listen: new URL(peers[name]!).host })));
   };
