@@ -32,7 +32,7 @@ const files = fc.record({
 test('a push makes every database match the file, from any state', {
   timeout: sizeOfRun(120_000, 1_800_000),
 }, async () => {
-  const { addAccount, as, create, must, push } = await openPushWorld();
+  const { addAccount, as, cluster, create, must, push } = await openPushWorld();
   let stories = 0;
   const story = fc.property(fc.array(files, { minLength: 2, maxLength: 4 }), async (versions) => {
     const name = `story${++stories}`;
@@ -56,6 +56,9 @@ test('a push makes every database match the file, from any state', {
       if (killedAfter !== null)
         await push(app, { maySwitch, aroundWrite: dying }).catch((error) => expect(String(error)).toContain('killed'));
       const { needsSwitch } = await push(app, { maySwitch });
+      // The next push goes to another node, and a multi-leader database acknowledges a write before that node has it.
+      const designs = () => Promise.all(cluster.nodes.map(() => as('root', `GET /${name}/_design/tercet`)));
+      await expect.poll(async () => new Set((await designs()).map(({ json }) => json._rev)).size).toBe(1);
       expect((await push(app, { maySwitch })).writes).toEqual([]);
 
       for (const database of [...(placed.has(name) ? [] : [name]), await create(person, name)]) {
