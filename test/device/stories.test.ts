@@ -13,8 +13,8 @@ const ids = ['a', 'b'];
 const names = ['title', 'col'] as const;
 const stepCount = 24;
 
-/** Stories that have shown a fault: equal resolutions, and sides whose field versions cannot be compared. */
-const findings = [118, 1_022, 7_019, 7_074, 7_085, 7_109, 8_129];
+/** Stories that have shown a fault: equal resolutions, sides whose field versions cannot be compared, and a choice after a write. */
+const findings = [118, 1_022, 1_254, 2_192, 7_019, 7_074, 7_085, 7_109, 8_129];
 
 /** With an upgrade: an equal edit and a returned value, both from before the device had heard of `merge`. */
 const findingsWithUpgrade = [4_128, 7_017];
@@ -92,7 +92,13 @@ async function personOf(story: Story, who: string, database: string, isNew: bool
     } else if (conflict && random.chance(0.5)) {
       const { document, rev } = random.pick(conflict.sides);
       story.lines.push(`${who} resolves the conflict of ${id}`);
-      await cards.settle(conflict, { keep: rev });
+      try {
+        await cards.settle(conflict, { keep: rev });
+      } catch (error) {
+        expect(error).toMatchObject({ status: 409, reason: expect.stringContaining('would drop a later write') });
+        story.lines.push('That would drop a later write, and fails');
+        return;
+      }
       const contested = names.filter((name) => conflict.sides.some((side) => side.document[name] !== document[name]));
       did(id, Object.fromEntries(contested.map((name) => [name, fieldsOf(document)[name]])));
     } else {

@@ -24,38 +24,47 @@ async function annaInConflict() {
 
 const conflictIn = async (items: DeviceDatabase<Item>) => (await collect(items.conflicts()))[0]!;
 
-it.each([0, 1])('the choice of side %i keeps the count, field and file that the person has written', async (rank) => {
+it.each([0, 1])('side %i is kept with the count, field and file that the person has written', async (rank) => {
   const { anna, offline, sidesInTheEnd } = await annaInConflict();
   await anna.patch({ increment: { count: -5 }, set: { aisle: 'dairy' } });
   const note = await offline(async (items) => {
     await items.attach((await items.get('a'))!, 'photo', new Blob(['milk']));
-    const conflict = await conflictIn(items);
-    await items.settle(conflict, { keep: conflict.sides[rank]!.rev });
-    return conflict.sides[rank]!.document.note;
+    const keep = async () => {
+      const conflict = await conflictIn(items);
+      await items.settle(conflict, { keep: conflict.sides[rank]!.rev });
+      return conflict.sides[rank]!.document.note;
+    };
+    // The writes have gone to the winner.
+    if (rank > 0) await expect(keep()).rejects.toThrow(ConflictError);
+    return keep();
   });
   expect(await sidesInTheEnd()).toMatchObject([{ aisle: 'dairy', count: 95, note, _attachments: { photo: {} } }]);
 });
 
-it('a merged document that has the write is stored at once', async () => {
+it('a merged document that has one write and replaces another is stored at once', async () => {
   const { anna, offline, sidesInTheEnd } = await annaInConflict();
-  await anna.patch({ increment: { count: -5 } });
-  await offline(async (items) => items.settle(await conflictIn(items), { merged: { count: 95, note: 'mild' } }));
-  expect(await sidesInTheEnd()).toEqual([{ count: 95, note: 'mild' }]);
+  await anna.patch({ increment: { count: -5 }, set: { aisle: 'dairy' } });
+  const merged = { aisle: 'frozen', count: 95, note: 'mild' };
+  await offline(async (items) => items.settle(await conflictIn(items), { merged }));
+  expect(await sidesInTheEnd()).toEqual([merged]);
 });
 
-it('a merged document that lacks the write fails, and the sides have the write at the next try', async () => {
-  const { anna, offline, sidesInTheEnd } = await annaInConflict();
-  await anna.patch({ increment: { count: -5 } });
-  await offline(async (items) => {
-    const settle = async () => {
-      const conflict = await conflictIn(items);
-      return items.settle(conflict, { merged: { ...conflict.sides[1]!.document, note: 'mild' } });
-    };
-    await expect(settle()).rejects.toThrow(ConflictError);
-    await settle();
-  });
-  expect(await sidesInTheEnd()).toEqual([{ count: 95, note: 'mild' }]);
-});
+it.each([0, 1])(
+  'a merged document that adds %i to the former count fails, and succeeds at the next try',
+  async (more) => {
+    const { anna, offline, sidesInTheEnd } = await annaInConflict();
+    await anna.patch({ increment: { count: -5 } });
+    await offline(async (items) => {
+      const settle = async () => {
+        const conflict = await conflictIn(items);
+        return items.settle(conflict, { merged: { count: conflict.sides[1]!.document.count! + more, note: 'mild' } });
+      };
+      await expect(settle()).rejects.toThrow(ConflictError);
+      await settle();
+    });
+    expect(await sidesInTheEnd()).toEqual([{ count: 95 + more, note: 'mild' }]);
+  },
+);
 
 it('the choice of a side that the write has made redundant fails, and the conflict is over', async () => {
   const { offline, sidesInTheEnd } = await annaInConflict();

@@ -3,9 +3,10 @@
  * only the rule's next merge gives it to the others:
  *
  *     {note: cold, count: 100} ── {note: cold, count: 95}      the person's write
- *     {note: warm, count: 100} ── {note: warm, count: 95}      the merge, which is the side that the choice of `warm` keeps
+ *     {note: warm, count: 100} ── {note: warm, count: 95}      the merge. Until it is made, the choice of `warm` has the former count
  *
- * Neither the write nor the list of conflicts makes that merge, because the program may go on with the revisions that it has read.
+ * Such a choice does not tell whether it means to undo the write. So it fails, as it does after a pull, and the merge is stored for the
+ * next one. Neither the write nor the list of conflicts makes that merge, because the program may go on with the revisions that it has read.
  */
 
 import { listChangedFields, writableFieldsOf } from './changed-fields.ts';
@@ -18,34 +19,27 @@ import {
   findDescendantLeaf,
 } from './document-entry.ts';
 import type { DeviceEdit } from './edits.ts';
+import { isShared } from './own-values.ts';
 import { upgraded } from './upgraded-parents.ts';
 
-/**
- * The entry to store, and the edit that resolves its conflict. Without an edit, the person has to choose again among the merged
- * sides: a document that the program has put together does not tell whether it means to undo a write.
- * @param kept the chosen side, if the edit has its content
- */
-export function catchUpChoice(
+/** The entry after the rule's merge, if that gives a side a value which the choice lacks. */
+export function findMergeBeyondChoice(
   entry: DeviceDocumentEntry,
   choice: DeviceEdit,
-  kept: string | undefined,
   context: DeviceWriteContext,
-): readonly [DeviceDocumentEntry, DeviceEdit | undefined] {
+): DeviceDocumentEntry | undefined {
   // A node may have purged a side of a stale entry, and a merge would bring its content back.
   const merged = entry.isStale || choice.deleted ? entry : resolveDeviceConflict(entry, context);
-  if (merged === entry) return [entry, choice];
-  const shown = (side: DeviceDocumentVersion) => upgraded(entry.id, side, context);
-  const lacksWriteTakenBy = (side: DeviceDocumentVersion) => {
-    const next = shown(findDescendantLeaf(merged, side.rev) ?? side);
-    const pathsToNext = (from: Pick<DeviceEdit, 'attachments' | 'body'>) =>
-      listChangedFields(writableFieldsOf(from), writableFieldsOf(next)).map(([path]) => path);
-    const taken = new Set(pathsToNext(shown(side)));
-    return pathsToNext(choice).some((path) => taken.has(path));
+  if (merged === entry) return undefined;
+  const shownFieldsOf = (side: DeviceDocumentVersion) => writableFieldsOf(upgraded(entry.id, side, context));
+  const takesLackingValue = (side: DeviceDocumentVersion) => {
+    const next = shownFieldsOf(findDescendantLeaf(merged, side.rev) ?? side);
+    const former = new Map(listChangedFields(shownFieldsOf(side), next).map(([path, value]) => [path, value]));
+    // A new value replaces the write on purpose, but a count, list or text may have been made from the former one.
+    return listChangedFields(writableFieldsOf(choice), next).some(
+      ([path, chosen]) =>
+        former.has(path) && (chosen === former.get(path) || Array.isArray(chosen) || isShared(path, context)),
+    );
   };
-  if (!deviceEntryLiveLeaves(entry).some(lacksWriteTakenBy)) return [entry, choice];
-  // A side that the rule has ended has no descendant.
-  const side = kept && merged.sides === entry.sides ? findDescendantLeaf(merged, kept) : undefined;
-  if (!side) return [merged, undefined];
-  const { attachments, body } = shown(side);
-  return [merged, { parents: deviceEntryLiveLeaves(merged).map(({ rev }) => rev), attachments, body }];
+  return deviceEntryLiveLeaves(entry).some(takesLackingValue) ? merged : undefined;
 }

@@ -88,5 +88,5 @@ export async function resolvingWriteOf<Body extends object>(
     keyOf(distinctSidesOf(present, pages.facts)) === seen
       ? deviceEntryLiveLeaves(present).map(({ rev }) => rev)
       : undefined;
-  return { ...incoming, body, seenSidesOf, keptSide: kept?.rev };
+  return { ...incoming, body, seenSidesOf };
 }

@@ -17,7 +17,7 @@ import {
 } from '../core/document-entry.ts';
 import { applyDeviceEdit, type DeviceEdit, parentRevisionsForEdit } from '../core/edits.ts';
 import { hasOnlyEditsOf } from '../core/equal-merges.ts';
-import { catchUpChoice } from '../core/outdated-choices.ts';
+import { findMergeBeyondChoice } from '../core/outdated-choices.ts';
 import { applyOwnEdit, changesNothing } from '../core/own-edits.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
 import {
@@ -39,8 +39,6 @@ export interface IncomingDocumentWrite {
   readonly isCopy?: boolean;
   /** Of a write that resolves a conflict: its parents. Undefined when the entry has other sides than the person saw. */
   readonly seenSidesOf?: typeof parentRevisionsForEdit;
-  /** Of such a write: the side whose content it has, if the person has chosen one. */
-  readonly keptSide?: string | undefined;
   /** Of a call of `remove`. */
   readonly sides?: RemovedSides;
   /** Of a removal by a program that shows conflicts. A side with another content has arrived since, and stays. */
@@ -62,8 +60,6 @@ type WritePlan =
   | { readonly kind: 'conflict' }
   | { readonly kind: 'missing_attachment'; readonly name: string }
   | { readonly kind: 'edit'; readonly edit: DeviceEdit };
-
-const outdatedChoiceReason = 'The choice lacks a write that all sides have now. List the conflict again.';
 
 /** Copies the document, so that the program may change it at once. */
 export function parseDocumentWrite(document: New<object>, strictness: JsonStrictness): IncomingDocumentWrite {
@@ -110,12 +106,17 @@ export async function writeDeviceDocuments(
         case 'missing_attachment':
           return { id, failure: missingAttachmentError(plan.name) };
         case 'edit': {
-          const [present, edit] = document.seenSidesOf
-            ? catchUpChoice(before, plan.edit, document.keptSide, context)
-            : [before, plan.edit];
-          const made = edit && applyOwnEdit(present, edit, context);
-          changed.set(id, made?.entry ?? present);
-          return made ? { id, rev: made.rev } : { id, failure: updateConflictError(outdatedChoiceReason) };
+          const merged = document.seenSidesOf && findMergeBeyondChoice(before, plan.edit, context);
+          if (merged) {
+            changed.set(id, merged);
+            return {
+              id,
+              failure: updateConflictError('The choice would drop a later write. List the conflict again.'),
+            };
+          }
+          const { entry, rev } = applyOwnEdit(before, plan.edit, context);
+          changed.set(id, entry);
+          return { id, rev };
         }
       }
     };
