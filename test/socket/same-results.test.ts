@@ -113,6 +113,8 @@ test.each([
   for (let run = 0; run < sizeOfRun(250, 5_000); run++) {
     // A repeated call has the key of the first one.
     if (call === undefined || random.chance(0.9)) call = drawCall(random, revisions);
+    // An eventual read may miss the latest write, until a linearizable one has made the node apply it.
+    if (call.url.includes('eventual')) await asRoot(nodeOf(run), 'GET /_users/_all_docs');
     const expected = await resultOf(await byHttp(nodeOf(run), { ...call, url: `/${model}${call.url}` }), model);
     const twin = { ...call, url: `/${tested}${call.url}` };
     const answer = await sockets[run % 3]!.call(twin);
