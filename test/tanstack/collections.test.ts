@@ -351,6 +351,18 @@ it('the client refuses more than 1,000 documents, and a device shows them', asyn
   await expect.poll(() => cards.size).toBe(1_001);
 });
 
+it('deletes a row without an error, although somebody deletes it between the read and the write', async () => {
+  const { board, database } = await scene('client');
+  const overtaken: Calls<Item> = {
+    live: (...call) => database.live(...call),
+    update: (...call) => database.update(...call),
+    remove: (document) => board.remove(document).then(() => database.remove(document)),
+  };
+  const cards = await started(openCardsOf(overtaken));
+  await cards.delete('a').when('settled');
+  await keysOf(cards).toEqual([]);
+});
+
 it('narrows a union by the selector, and refuses what is no source', () => {
   const tercet = world.client('nobody');
   const one = tercetCollectionOptions(tercet.database<Item>('a'), { selector: { type: 'comment' } });

@@ -98,9 +98,14 @@ async function writeOne(database: CollectionDatabase, mutation: RowMutation): Pr
   const written = await database.update(mutation.modified._id, async (now) => {
     if (mutation.type !== 'delete') return documentAfterMutation(mutation, now);
     // Unlike a write with `_deleted`, `remove` also ends the other sides of a conflict.
-    return void (now && (await database.remove(now)));
+    return void (now && (await database.remove(now).catch(rethrowUnlessDeleted)));
   });
   return [{ rev: mutation.type === 'delete' ? undefined : written?._rev }];
+}
+
+/** Somebody else may delete the document between the read and the write. */
+function rethrowUnlessDeleted(error: unknown): void {
+  if (!hasHttpStatus(error, 404) || error.subcode !== 'deleted') throw error;
 }
 
 async function transact(database: CollectionDatabase, mutations: readonly RowMutation[]): Promise<Revisions> {
