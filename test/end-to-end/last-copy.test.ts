@@ -41,7 +41,12 @@ test('a node stays while it has the last copy of a document, and says which one 
   await untilStatus(201, 'PUT', `${n1!.url}/calendar/still-taken`, {});
 
   await untilStatus(200, 'DELETE', `${n1!.url}/calendar/deep?rev=${deep.json.rev}`);
-  expect(await remove()).toMatchObject({ code: 0 });
+  for (const { url } of [n2!, n3!])
+    await waitUntil('the deletion is copied', async () => {
+      return (await ask('GET', `${url}/calendar/deep`))?.json.reason === 'deleted';
+    });
+  const removed = await remove();
+  expect(removed.code, removed.output).toBe(0);
   await waitUntil('n2 knows two members', async () => {
     const nodesLeft = (await ask('GET', `${n2!.url}/_cluster`))?.json.nodes;
     return Array.isArray(nodesLeft) && nodesLeft.length === 2;

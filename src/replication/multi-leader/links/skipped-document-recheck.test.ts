@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { openTestDatabases } from '../../../../test/support/memory-database.ts';
+import { openTestDatabases, writeDocument } from '../../../../test/support/memory-database.ts';
 import type { MissingStreamDocuments } from '../core/stream-model.ts';
 import { MultiLeaderReplicaRegistry } from '../stream/replica-registry.ts';
 import { SkippedDocumentRecheck } from './skipped-document-recheck.ts';
@@ -33,5 +33,26 @@ test('each question begins one recheck, whose result names the missing documents
     state = after;
     expect(recheck.check('calendar')).toEqual(notice);
     expect(recheckNow).toHaveBeenCalledOnce();
+  }
+});
+
+test('a result that nobody has asked for does not count once a missing document has a new revision', async () => {
+  const databases = await openTestDatabases();
+  await databases.create('calendar');
+  const missing = { since: '0', documents: [{ id: 'a', reason: 'too deep' }], unnamed: 0 };
+  const state = { missing, isRechecking: false, recheckFailure: undefined };
+  const recheckNow = () => Object.assign(state, { isRechecking: true });
+  const recheck = new SkippedDocumentRecheck(
+    { missingOf: () => state, recheckNow },
+    new MultiLeaderReplicaRegistry(databases),
+  );
+  for (const [written, isMissing] of [
+    ['other', true],
+    ['a', false],
+  ] as const) {
+    recheck.check('calendar');
+    state.isRechecking = false;
+    await writeDocument(databases.get('calendar'), written, {});
+    expect(recheck.check('calendar')).toMatchObject({ isMissing });
   }
 });

@@ -20,8 +20,8 @@ type RecheckedStream = Pick<MultiLeaderReplicationStream, 'missingOf' | 'recheck
 export class SkippedDocumentRecheck {
   readonly #stream: RecheckedStream;
   readonly #copied: MultiLeaderReplicaRegistry;
-  /** The replicas whose recheck has begun for a caller. */
-  readonly #begun = new WeakSet<Database>();
+  /** The replicas whose recheck has begun for a caller, with the revisions that they then had of the missing documents. */
+  readonly #begun = new WeakMap<Database, string>();
 
   constructor(stream: RecheckedStream, copied: MultiLeaderReplicaRegistry) {
     this.#stream = stream;
@@ -30,15 +30,19 @@ export class SkippedDocumentRecheck {
 
   /**
    * Starts a check, or returns its result; undefined when nothing is missing. The result of a finished check is given
-   * only once: the next call checks again, because the operator may have removed the cause.
+   * only once: the next call checks again, because the operator may have removed the cause. A result may also wait until
+   * then, if another node's result has ended the removal. So it does not count after an edit or a deletion of a missing document.
    */
   check(database: string): SkippedDocumentsNotice | undefined {
     const identity = this.#copied.identityOf(database);
     if (identity === undefined) return undefined;
     const replica = this.#copied.replicas.get(identity)!;
-    if (!this.#begun.delete(replica)) this.#stream.recheckNow(identity);
+    const named = this.#stream.missingOf(identity)?.missing.documents ?? [];
+    const revisions = String(named.flatMap(({ id }) => replica.leaves(id).map(({ revision }) => revision)));
+    if (this.#begun.get(replica) !== revisions) this.#stream.recheckNow(identity);
     const state = this.#stream.missingOf(identity);
-    if (state?.isRechecking === true) this.#begun.add(replica);
+    if (state?.isRechecking === true) this.#begun.set(replica, revisions);
+    else this.#begun.delete(replica);
     return state && noticeOf(state, database);
   }
 }
