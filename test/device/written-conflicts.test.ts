@@ -1,6 +1,6 @@
 /** A person writes a document that is in conflict, and resolves the conflict before the device is online again. */
 
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { ConflictError, type DeviceDatabase } from '../../src/sdk/device/device.ts';
 import { collect } from '../client/scene.ts';
 import { noNetwork, RuledWorld } from './ruled-world.ts';
@@ -65,6 +65,30 @@ it.each([0, 1])(
     expect(await sidesInTheEnd()).toEqual([{ count: 95 + more, note: 'mild' }]);
   },
 );
+
+it('a device that waits for the full history refuses such a choice until it has synced, and stores no merge', async () => {
+  const { anna, offline, sidesInTheEnd } = await annaInConflict();
+  await anna.patch({ increment: { count: -5 } });
+  const pages = anna.storage.pages.bind(anna.storage);
+  const asStale = (text: string) =>
+    JSON.stringify(JSON.parse(text).map((entry: object) => ({ ...entry, isStale: true })));
+  const reading = vi
+    .spyOn(anna.storage, 'pages')
+    .mockImplementation((options, decide) =>
+      pages(options, (found) => decide(found.map((page) => ({ ...page, text: asStale(page.text) })))),
+    );
+  const keepLoser = async (items: DeviceDatabase<Item>) => {
+    const conflict = await conflictIn(items);
+    await items.settle(conflict, { keep: conflict.sides[1]!.rev });
+  };
+  const sides = await offline(sidesIn);
+  await expect(offline(keepLoser)).rejects.toThrow('Sync, and list the conflict again');
+  expect(await offline(sidesIn)).toEqual(sides);
+  reading.mockRestore();
+  await sidesInTheEnd();
+  await offline(keepLoser);
+  expect(await sidesInTheEnd()).toMatchObject([{ count: 95 }]);
+});
 
 it('the choice of a side that the write has made redundant fails, and the conflict is over', async () => {
   const { offline, sidesInTheEnd } = await annaInConflict();

@@ -28,8 +28,10 @@ export function findMergeBeyondChoice(
   choice: DeviceEdit,
   context: DeviceWriteContext,
 ): DeviceDocumentEntry | undefined {
-  // A node may have purged a side of a stale entry, and a merge would bring its content back.
-  const merged = entry.isStale || choice.deleted ? entry : resolveDeviceConflict(entry, context);
+  const hasOwnWrite = deviceEntryLiveLeaves(entry).some(({ isMerge, isOwn }) => isOwn && !isMerge);
+  // The sides of a stale entry are unmerged also if the person has written nothing.
+  if (choice.deleted || (entry.isStale && !hasOwnWrite)) return undefined;
+  const merged = resolveDeviceConflict(entry, context);
   if (merged === entry) return undefined;
   const shownFieldsOf = (side: DeviceDocumentVersion) => writableFieldsOf(upgraded(entry.id, side, context));
   const takesLackingValue = (side: DeviceDocumentVersion) => {

@@ -108,11 +108,10 @@ export async function writeDeviceDocuments(
         case 'edit': {
           const merged = document.seenSidesOf && findMergeBeyondChoice(before, plan.edit, context);
           if (merged) {
-            changed.set(id, merged);
-            return {
-              id,
-              failure: updateConflictError('The choice would drop a later write. List the conflict again.'),
-            };
+            // A node may have purged a side of a stale entry, and a stored merge would bring its content back.
+            if (!before.isStale) changed.set(id, merged);
+            const remedy = before.isStale ? 'Sync, and list the conflict again' : 'List the conflict again';
+            return { id, failure: updateConflictError(`The choice would drop a later write. ${remedy}.`) };
           }
           const { entry, rev } = applyOwnEdit(before, plan.edit, context);
           changed.set(id, entry);
