@@ -11,6 +11,7 @@ import { yjsStateForCopy } from './copied-state.ts';
 import { attachCrdtState } from './shared-text.ts';
 import { findTextMergeAncestry, leafSubsetsToTryMerging } from './text-ancestry.ts';
 import {
+  hasAllTextEditsOf,
   haveSameTextAndEdits,
   isTextFieldMergeable,
   mergeTextFields,
@@ -24,6 +25,7 @@ export const textMergeFunctions = {
   withoutAbsorbedAncestors,
   withoutReplacedDefaults,
   mayDoubleUpgradedWords,
+  hasAllTextEditsOf,
   haveSameTextAndEdits,
   candidateSideSetsToMerge: leafSubsetsToTryMerging,
   isTextFieldMergeable,

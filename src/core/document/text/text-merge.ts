@@ -365,6 +365,11 @@ export function haveSameTextAndEdits(a: JsonObject, b: JsonObject): boolean {
   return one !== undefined && other !== undefined && yjsDocHasAllEditsOf(one, other) && yjsDocHasAllEditsOf(other, one);
 }
 
+export function hasAllTextEditsOf(body: JsonObject, other: JsonObject): boolean {
+  const [all, some] = [decodeStoredYjsState(body), decodeStoredYjsState(other)];
+  return some === undefined || (all !== undefined && yjsDocHasAllEditsOf(all, some));
+}
+
 export function omitTextFields({ text, yjs, ...others }: JsonObject): JsonObject {
   return others;
 }

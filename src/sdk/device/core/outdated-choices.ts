@@ -9,8 +9,10 @@
  * next one. Neither the write nor the list of conflicts makes that merge, because the program may go on with the revisions that it has read.
  */
 
-import { listChangedFields, writableFieldsOf } from './changed-fields.ts';
+import { isJsonObject } from '../../../core/document/json/json-values.ts';
+import { type ChangedField, listChangedFields, writableFieldsOf } from './changed-fields.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
+import { contextOfDocument } from './document-context.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,
@@ -26,22 +28,48 @@ import { upgraded } from './upgraded-parents.ts';
 export function findMergeBeyondChoice(
   entry: DeviceDocumentEntry,
   choice: DeviceEdit,
-  context: DeviceWriteContext,
+  ofDatabase: DeviceWriteContext,
 ): DeviceDocumentEntry | undefined {
-  const hasOwnWrite = deviceEntryLiveLeaves(entry).some(({ isMerge, isOwn }) => isOwn && !isMerge);
+  const written = deviceEntryLiveLeaves(entry).filter(({ isMerge, isOwn }) => isOwn && !isMerge);
   // The sides of a stale entry are unmerged also if the person has written nothing.
-  if (choice.deleted || (entry.isStale && !hasOwnWrite)) return undefined;
-  const merged = resolveDeviceConflict(entry, context);
+  if (choice.deleted || (entry.isStale && written.length === 0)) return undefined;
+  const merged = resolveDeviceConflict(entry, ofDatabase);
   if (merged === entry) return undefined;
-  const shownFieldsOf = (side: DeviceDocumentVersion) => writableFieldsOf(upgraded(entry.id, side, context));
+  const context = contextOfDocument(ofDatabase, entry);
+  const { rule } = context;
+  const lacksChange = (chosen: unknown, [path, former, next]: ChangedField) => {
+    if (typeof rule === 'object' && path === '"yjs"') {
+      // Each merge notes its sources in the state of a text, so only the edits of the written sides count.
+      const lacksEdits = ({ body }: DeviceDocumentVersion) =>
+        !rule.hasAllTextEditsOf({ yjs: String(chosen) }, JSON.parse(body));
+      return (chosen !== undefined || former === undefined) && written.some(lacksEdits);
+    }
+    if (Array.isArray(chosen)) return !hasChangedItems(chosen, former, next);
+    // A new value replaces the write on purpose, but an object, count or text may have been made from the former one.
+    return chosen === former || isJsonObject(chosen) || isShared(path, context);
+  };
+  const chosenFields = comparableFieldsOf(choice);
+  const shownFieldsOf = (side: DeviceDocumentVersion) => comparableFieldsOf(upgraded(entry.id, side, ofDatabase));
   const takesLackingValue = (side: DeviceDocumentVersion) => {
     const next = shownFieldsOf(findDescendantLeaf(merged, side.rev) ?? side);
-    const former = new Map(listChangedFields(shownFieldsOf(side), next).map(([path, value]) => [path, value]));
-    // A new value replaces the write on purpose, but a count, list or text may have been made from the former one.
-    return listChangedFields(writableFieldsOf(choice), next).some(
-      ([path, chosen]) =>
-        former.has(path) && (chosen === former.get(path) || Array.isArray(chosen) || isShared(path, context)),
+    const changes = new Map(listChangedFields(shownFieldsOf(side), next).map((change) => [change[0], change]));
+    return listChangedFields(chosenFields, next).some(
+      ([path, chosen]) => changes.has(path) && lacksChange(chosen, changes.get(path)!),
     );
   };
   return deviceEntryLiveLeaves(entry).some(takesLackingValue) ? merged : undefined;
+}
+
+/** Each object gets a member, so that an empty one differs from a missing one. */
+function comparableFieldsOf(version: Parameters<typeof writableFieldsOf>[0]): unknown {
+  const withMember = (_: string, value: unknown) => (isJsonObject(value) ? { '': true, ...value } : value);
+  return JSON.parse(JSON.stringify(writableFieldsOf(version)), withMember);
+}
+
+/** Whether a list was made from `next`: it has what that one adds to `former`, and lacks what it removes. A new order proves nothing. */
+function hasChangedItems(list: readonly unknown[], former: unknown, next: unknown): boolean {
+  const itemsOf = (value: unknown) => new Set(Array.isArray(value) ? value.map((item) => JSON.stringify(item)) : []);
+  const [items, before, after] = [itemsOf(list), itemsOf(former), itemsOf(next)];
+  const changed = [...before, ...after].filter((item) => before.has(item) !== after.has(item));
+  return changed.length > 0 && changed.every((item) => items.has(item) === after.has(item));
 }
