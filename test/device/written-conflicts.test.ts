@@ -41,7 +41,7 @@ it('keeps whatever value the person has written, and refuses exactly the choice 
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof(
       { maxDepth: 2 },
-      fc.constantFrom(null, 0, 'soon'),
+      fc.constantFrom(null, 0, true, 'soon'),
       fc.array(tie('value'), { maxLength: 2 }),
       fc.dictionary(fc.constantFrom('day', ''), tie('value'), { noNullPrototype: true }),
     ),
@@ -58,6 +58,7 @@ it('keeps whatever value the person has written, and refuses exactly the choice 
   const examples: [unknown, unknown, number][] = [
     [{ day: 1 }, null, 1],
     [undefined, {}, 1],
+    [{}, { '': true }, 1],
     [[1, 2], [2, 1], 1],
   ];
   await fc.assert(property, { examples, numRuns: sizeOfRun(20, 300) });
@@ -131,6 +132,19 @@ it.each([0, 1])('side %i is kept with the count, field and file that the person 
     return keep();
   });
   expect(await sidesInTheEnd()).toMatchObject([{ aisle: 'dairy', count: 95, note, _attachments: { photo: {} } }]);
+});
+
+it.each([0, 1])('side %i is kept with the type that the person has given a file on the losing side', async (rank) => {
+  const { offline, sidesInTheEnd } = await annaInConflict();
+  const attach = (side: number, type: string) => async (items: DeviceDatabase<Item>) =>
+    items.attach((await sidesIn(items))[side]!, 'photo', new Blob(['milk'], { type }));
+  for (const aisle of ['one', 'two', 'three', 'four']) await offline(writeFields({ aisle }));
+  await offline(attach(0, 'text/plain'));
+  await sidesInTheEnd();
+  await offline(attach(1, 'image/png'));
+  if (rank === 0) await expect(offline(keepSide(rank))).rejects.toThrow(ConflictError);
+  await offline(keepSide(rank));
+  expect(await sidesInTheEnd()).toMatchObject([{ _attachments: { photo: { content_type: 'image/png' } } }]);
 });
 
 it('a merged document that has one write and replaces another is stored at once', async () => {

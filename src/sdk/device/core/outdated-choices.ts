@@ -10,7 +10,7 @@
  */
 
 import { isJsonObject } from '../../../core/document/json/json-values.ts';
-import { type ChangedField, listChangedFields, writableFieldsOf } from './changed-fields.ts';
+import { type ChangedField, listChangedFields } from './changed-fields.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
 import { contextOfDocument } from './document-context.ts';
 import {
@@ -48,8 +48,9 @@ export function findMergeBeyondChoice(
     // A new value replaces the write on purpose, but an object, count or text may have been made from the former one.
     return chosen === former || isJsonObject(chosen) || isShared(path, context);
   };
-  const chosenFields = comparableFieldsOf(choice);
-  const shownFieldsOf = (side: DeviceDocumentVersion) => comparableFieldsOf(upgraded(entry.id, side, ofDatabase));
+  const chosenFields = comparableFieldsOf(choice, context);
+  const shownFieldsOf = (side: DeviceDocumentVersion) =>
+    comparableFieldsOf(upgraded(entry.id, side, ofDatabase), context);
   const takesLackingValue = (side: DeviceDocumentVersion) => {
     const next = shownFieldsOf(findDescendantLeaf(merged, side.rev) ?? side);
     const changes = new Map(listChangedFields(shownFieldsOf(side), next).map((change) => [change[0], change]));
@@ -60,10 +61,14 @@ export function findMergeBeyondChoice(
   return deviceEntryLiveLeaves(entry).some(takesLackingValue) ? merged : undefined;
 }
 
-/** Each object gets a member, so that an empty one differs from a missing one. */
-function comparableFieldsOf(version: Parameters<typeof writableFieldsOf>[0]): unknown {
-  const withMember = (_: string, value: unknown) => (isJsonObject(value) ? { '': true, ...value } : value);
-  return JSON.parse(JSON.stringify(writableFieldsOf(version)), withMember);
+/** Each object gets a member with a value that no document has, so that an empty one differs from a missing one. */
+function comparableFieldsOf(
+  { attachments = [], body }: Pick<DeviceEdit, 'attachments' | 'body'>,
+  { writer }: DeviceWriteContext,
+): unknown {
+  const withMember = (_: string, value: unknown) => (isJsonObject(value) ? { '': writer, ...value } : value);
+  const files = attachments.map(({ blob, contentType, name }) => [name, `${blob} ${contentType}`]);
+  return { ...JSON.parse(body, withMember), _attachments: Object.fromEntries(files) };
 }
 
 /** Whether a list was made from `next`: it has what that one adds to `former`, and lacks what it removes. A new order proves nothing. */

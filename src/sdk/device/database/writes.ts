@@ -152,12 +152,14 @@ function planWrite(
   if (!parents || (deleted && !base)) return { kind: 'conflict' };
   const inherited = parents.flatMap((parent) => findRevisionInDeviceEntry(entry, parent)?.attachments ?? []);
   const attachments: AttachmentStub[] = [];
-  for (const [name, { digest }] of document.attachments) {
+  for (const [name, { content_type, digest }] of document.attachments) {
     const named = [...added, ...inherited].filter((stub) => stub.name === name);
     const isMeant = (each: AttachmentStub) =>
       each.name === name && (each.digest === digest || digest?.endsWith(each.blob));
-    // The sides of a conflict may have different contents under one name, so a resolution chooses by the digest.
-    const stub = (seenSidesOf && named.find(isMeant)) ?? named[0] ?? entry.beforeDeletion?.attachments.find(isMeant);
+    // The sides of a conflict may have different contents under one name, so a resolution chooses by the digest and type.
+    const meant = seenSidesOf ? named.filter(isMeant) : [];
+    const chosen = meant.find(({ contentType }) => contentType === content_type) ?? meant[0];
+    const stub = chosen ?? named[0] ?? entry.beforeDeletion?.attachments.find(isMeant);
     if (!stub) return { kind: 'missing_attachment', name };
     attachments.push(stub);
   }
