@@ -38,10 +38,12 @@ import {
 import type { DocumentHistoryReader } from '../../src/core/document/merge/traced-field-versions.ts';
 import { sha256Digest128 as digest } from '../../src/core/runtime/digest.ts';
 
-/** `_attachments` names the content of each attachment. */
+/** `_attachments` names the content of each attachment, and may give its type after a semicolon. */
 function contentOf({ _attachments = {}, ...fields }: JsonObject): RevisionBodyAndAttachments {
-  const stub = { contentType: 'text/plain', length: 1, digest: 'md5-x', revpos: 1 };
-  const attachments = Object.entries(_attachments as object).map(([name, blob]) => ({ ...stub, name, blob }));
+  const attachments = Object.entries(_attachments as Record<string, string>).map(([name, file]) => {
+    const [blob = '', contentType = 'text/plain'] = file.split(';');
+    return { name, blob, contentType, length: 1, digest: 'md5-x', revpos: 1 };
+  });
   return { attachments, body: new TextEncoder().encode(canonicalJson(fields, 100)) };
 }
 

@@ -26,6 +26,7 @@ import { canonicalStoredJson } from '../json/canonical-json.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import { hasSameContent } from '../same-content.ts';
 import { descendsFromTextMerge, digestWithTextMergeFlag } from '../text/text-merge-flag.ts';
+import { attachmentKeyOf, latestStubsOf } from './attachment-types.ts';
 import { deriveComparableFieldVersions } from './common-origin.ts';
 import {
   type ConflictResolution,
@@ -378,14 +379,6 @@ function stateOfSide(side: Side, { areVersionsWanted, next, result, tallies }: S
   return side.stored === undefined || side.stored.origin !== side.vector.origin ? 'new_origin' : 'current';
 }
 
-/** By content and name. Of equal contents the one that was attached last counts, because somebody may have corrected its type. */
-function latestStubsOf(sides: readonly Side[]): ReadonlyMap<string, AttachmentStub> {
-  const all = sides
-    .flatMap(({ leaf }) => leaf.attachments)
-    .sort((a, b) => (a.revpos || revisionGenerationMax) - (b.revpos || revisionGenerationMax));
-  return new Map(all.map((stub) => [stub.blob + stub.name, stub]));
-}
-
 function contentOf(
   { value }: MergedConflictSide,
   text: JsonObject | undefined,
@@ -395,7 +388,7 @@ function contentOf(
   const attachments = Object.entries(_attachments as Record<string, string>)
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, blob]) => {
-      const stub = stubs.get(blob + name);
+      const stub = stubs.get(attachmentKeyOf({ blob, name }));
       assert(stub, 'each attachment of a merge comes from one of its sides');
       return stub;
     });

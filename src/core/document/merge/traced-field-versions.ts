@@ -10,6 +10,7 @@
 import { type DigestFunction, generationOf, type RevisionId } from '../graph/revision.ts';
 import { findRevisionGraphNode, type RevisionGraph, revisionGraphNodeOf } from '../graph/revision-graph.ts';
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
+import { type HasAttachments, listTypeCorrections } from './attachment-types.ts';
 import {
   computeEditFieldVersions,
   type FieldWriteIdAllocator,
@@ -45,7 +46,7 @@ export interface DocumentHistoryReader {
   readonly timeOf?: ((revision: RevisionId) => number | undefined) | undefined;
 }
 
-export interface RevisionWithFieldVersions extends VersionedField<FieldVersions> {
+export interface RevisionWithFieldVersions extends VersionedField<FieldVersions>, HasAttachments {
   readonly value: JsonObject;
   readonly isOutline?: boolean;
 }
@@ -98,7 +99,8 @@ export function withInitialFieldVersions(
   const value = fields ?? readStoredFieldVersions(history, revision)?.outline;
   if (!isJsonObject(value)) return undefined;
   const descendsFrom = createAncestorWritePredicate(graph, revision, digest);
-  return { value, descendsFrom, isOutline: !fields, vector: initialFieldVersions(revision, digest) };
+  const vector = initialFieldVersions(revision, digest);
+  return { value, descendsFrom, isOutline: !fields, vector, attachments: content?.attachments };
 }
 
 /**
@@ -114,7 +116,14 @@ export function deriveFromParents(
     [own, ...parents.filter((each) => each !== undefined)],
     author.digest,
   );
-  return { ...own, vector: computeEditFieldVersions(before, revision, after!.value, author) };
+  const knownWrites = [
+    ...(author.knownWrites ?? []),
+    ...listTypeCorrections(
+      parents.filter((each) => each !== undefined),
+      own,
+    ),
+  ];
+  return { ...own, vector: computeEditFieldVersions(before, revision, after!.value, { ...author, knownWrites }) };
 }
 
 /** All become outlines if one of them is an outline. */
