@@ -9,6 +9,7 @@ import type { KnownWrite } from './edit-field-versions.ts';
 import {
   createSeenWritePredicate,
   type FieldWriteId,
+  type RevisionBodyAndAttachments,
   type VersionedField,
   versionedSubfieldOf,
 } from './field-versions.ts';
@@ -36,10 +37,10 @@ export function listTypeCorrections(parents: readonly HasAttachments[], edit: Ha
  * for writers that record no correction, the one that was attached in the latest generation counts.
  */
 export function latestStubsOf(
-  sides: readonly (VersionedField & HasAttachments)[],
+  sides: readonly (VersionedField & { readonly leaf: RevisionBodyAndAttachments })[],
 ): ReadonlyMap<string, AttachmentStub> {
-  const files = sides.flatMap(({ attachments = [], ...side }) =>
-    attachments.map((stub) => ({
+  const files = sides.flatMap((side) =>
+    side.leaf.attachments.map((stub) => ({
       stub,
       ...versionedSubfieldOf(versionedSubfieldOf(side, '_attachments'), stub.name).vector,
     })),

@@ -112,17 +112,9 @@ export function deriveFromParents(
   [revision, own]: readonly [RevisionId, RevisionWithFieldVersions],
   author: FieldWriteIdOptions,
 ): RevisionWithFieldVersions {
-  const [after, ...before] = withComparableValues(
-    [own, ...parents.filter((each) => each !== undefined)],
-    author.digest,
-  );
-  const knownWrites = [
-    ...(author.knownWrites ?? []),
-    ...listTypeCorrections(
-      parents.filter((each) => each !== undefined),
-      own,
-    ),
-  ];
+  const known = parents.filter((each) => each !== undefined);
+  const [after, ...before] = withComparableValues([own, ...known], author.digest);
+  const knownWrites = [...(author.knownWrites ?? []), ...listTypeCorrections(known, own)];
   return { ...own, vector: computeEditFieldVersions(before, revision, after!.value, { ...author, knownWrites }) };
 }
 
