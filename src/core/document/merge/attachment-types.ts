@@ -8,7 +8,6 @@ import { revisionGenerationMax } from '../graph/revision.ts';
 import type { KnownWrite } from './edit-field-versions.ts';
 import {
   createSeenWritePredicate,
-  type FieldWriteId,
   type RevisionBodyAndAttachments,
   type VersionedField,
   versionedSubfieldOf,
@@ -19,40 +18,50 @@ export interface HasAttachments {
   readonly attachments?: readonly AttachmentStub[] | undefined;
 }
 
+interface FileOfSide {
+  readonly side: VersionedField;
+  readonly stub: AttachmentStub;
+}
+
 export const attachmentKeyOf = ({ blob, name }: Pick<AttachmentStub, 'blob' | 'name'>) => blob + name;
 
 /** The writes of an edit that gives a file a type which it has in none of the parents. */
 export function listTypeCorrections(parents: readonly HasAttachments[], edit: HasAttachments): KnownWrite[] {
   if (!edit.attachments?.length) return [];
-  const inherited = parents.flatMap(({ attachments = [] }) => attachments);
-  const typedKeyOf = (stub: AttachmentStub) => JSON.stringify([attachmentKeyOf(stub), stub.contentType]);
-  const [files, typedFiles] = [new Set(inherited.map(attachmentKeyOf)), new Set(inherited.map(typedKeyOf))];
+  const types = new Map<string, string[]>();
+  for (const { attachments = [] } of parents)
+    for (const stub of attachments) append(types, attachmentKeyOf(stub), stub.contentType);
   return edit.attachments
-    .filter((stub) => files.has(attachmentKeyOf(stub)) && !typedFiles.has(typedKeyOf(stub)))
+    .filter((stub) => types.get(attachmentKeyOf(stub))?.includes(stub.contentType) === false)
     .map(({ name }) => ({ path: ['_attachments', name] }));
 }
 
-/**
- * By content and name. Of equal contents the one counts whose write the other sides have not replaced. Between concurrent writes, and
- * for writers that record no correction, the one that was attached in the latest generation counts.
- */
+/** By content and name. */
 export function latestStubsOf(
   sides: readonly (VersionedField & { readonly leaf: RevisionBodyAndAttachments })[],
 ): ReadonlyMap<string, AttachmentStub> {
-  const files = sides.flatMap((side) =>
-    side.leaf.attachments.map((stub) => ({
-      stub,
-      ...versionedSubfieldOf(versionedSubfieldOf(side, '_attachments'), stub.name).vector,
-    })),
+  const files = new Map<string, FileOfSide[]>();
+  for (const side of sides)
+    for (const stub of side.leaf.attachments) append(files, attachmentKeyOf(stub), { side, stub });
+  return new Map(Array.from(files, ([key, equal]) => [key, latestStubOf(equal)]));
+}
+
+/**
+ * The stub counts whose write the other sides have not replaced. Between concurrent writes, and for writers that record no
+ * correction, the one that was attached in the latest generation counts.
+ */
+function latestStubOf(equal: FileOfSide[]): AttachmentStub {
+  const revposOf = ({ stub }: FileOfSide) => stub.revpos || revisionGenerationMax;
+  const last = equal.sort((a, b) => revposOf(a) - revposOf(b)).at(-1)!.stub;
+  if (equal.every(({ stub }) => stub.contentType === last.contentType)) return last;
+  const vectors = equal.map(
+    ({ side }) => versionedSubfieldOf(versionedSubfieldOf(side, '_attachments'), last.name).vector,
   );
-  const pasts = new Map(files.map(({ stub }) => [stub.name, [] as FieldWriteId[]]));
-  for (const { past, stub } of files) pasts.get(stub.name)!.push(...past);
-  const isReplaced = new Map(Array.from(pasts, ([name, past]) => [name, createSeenWritePredicate(past)]));
-  const ranked = files.map(({ heads, stub }) => ({
-    stub,
-    replacedShare: heads.filter(isReplaced.get(stub.name)!).length / (heads.length || 1),
-    revpos: stub.revpos || revisionGenerationMax,
-  }));
-  ranked.sort((a, b) => b.replacedShare - a.replacedShare || a.revpos - b.revpos);
-  return new Map(ranked.map(({ stub }) => [attachmentKeyOf(stub), stub]));
+  const isReplaced = createSeenWritePredicate(vectors.flatMap(({ past }) => past));
+  const replacedShares = vectors.map(({ heads }) => heads.filter(isReplaced).length / (heads.length || 1));
+  return equal[replacedShares.lastIndexOf(Math.min(...replacedShares))]!.stub;
+}
+
+function append<Item>(lists: Map<string, Item[]>, key: string, item: Item): void {
+  if (!lists.get(key)?.push(item)) lists.set(key, [item]);
 }

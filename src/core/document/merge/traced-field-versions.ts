@@ -114,8 +114,10 @@ export function deriveFromParents(
 ): RevisionWithFieldVersions {
   const known = parents.filter((each) => each !== undefined);
   const [after, ...before] = withComparableValues([own, ...known], author.digest);
-  const knownWrites = [...(author.knownWrites ?? []), ...listTypeCorrections(known, own)];
-  return { ...own, vector: computeEditFieldVersions(before, revision, after!.value, { ...author, knownWrites }) };
+  const corrections = listTypeCorrections(known, own);
+  const options =
+    corrections.length > 0 ? { ...author, knownWrites: [...(author.knownWrites ?? []), ...corrections] } : author;
+  return { ...own, vector: computeEditFieldVersions(before, revision, after!.value, options) };
 }
 
 /** All become outlines if one of them is an outline. */
