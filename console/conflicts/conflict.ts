@@ -7,7 +7,15 @@ import { documentPath, pathOf } from '../api/paths.ts';
 import { ask, request } from '../api/requests.ts';
 import { readInfo } from '../databases/infos.ts';
 import type { Authored } from '../documents/revision-name.tsx';
-import { type Address, attachmentPath, contentOf, documentText, readStored, type Stored } from '../documents/stored.ts';
+import {
+  type Address,
+  attachmentPath,
+  contentOf,
+  documentText,
+  fileValueOf,
+  readStored,
+  type Stored,
+} from '../documents/stored.ts';
 import { applyChanges, equallyChangedTallies, isClash, isTallied } from './proposal.ts';
 
 interface Explanation {
@@ -56,8 +64,8 @@ export async function readConflict({ db, id }: Address, signal: AbortSignal): Pr
 }
 
 export function proposalFor({ sides, differences: found }: Conflict) {
-  const { _attachments: digests, ...body } = applyChanges(contentOf(sides[0]), found);
-  return { body: stringifyLosslessJson(body), digests: digests as Readonly<Record<string, string>> };
+  const { _attachments: files, ...body } = applyChanges(contentOf(sides[0]), found);
+  return { body: stringifyLosslessJson(body), files: files as Readonly<Record<string, string>> };
 }
 
 export type Decision = { readonly keep: string } | { readonly text: string };
@@ -81,8 +89,8 @@ export async function resolveConflict(
 
 /** A stub can name only a file of the parent, so the files of other sides are sent again. */
 async function mergedFiles(conflict: Conflict, parent: string): Promise<object> {
-  const files = Object.entries(proposalFor(conflict).digests).map(async ([name, digest]) => {
-    const side = conflict.sides.find(({ attachments }) => attachments[name]?.digest === digest)!;
+  const files = Object.entries(proposalFor(conflict).files).map(async ([name, value]) => {
+    const side = conflict.sides.find(({ attachments }) => fileValueOf(attachments[name]) === value)!;
     const stub = side.attachments[name]!;
     if (side.rev === parent) return [name, stub];
     const answer = await request(attachmentPath(side, name), { query: { rev: side.rev }, isAttachment: true });

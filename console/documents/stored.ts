@@ -104,12 +104,16 @@ export function attachmentPath({ db, id }: Address, name: string): string {
   return `${documentPath(db, id)}/${pathOf(name)}`;
 }
 
-/** The content for comparisons, in which the digest of an attachment stands for it. */
+/** The content for comparisons, in which {@link fileValueOf} stands for an attachment. */
 export function contentOf(stored: Stored | undefined): JsonObject {
-  const digests = Object.entries(stored?.attachments ?? {}).map(([name, { digest }]) => [name, digest]);
+  const files = Object.entries(stored?.attachments ?? {}).map(([name, stub]) => [name, fileValueOf(stub)]);
   return {
     ...readObject(stored?.body ?? '{}'),
     ...(stored?.isDeleted && { _deleted: true }),
-    _attachments: Object.fromEntries(digests),
+    _attachments: Object.fromEntries(files),
   };
+}
+
+export function fileValueOf(stub: Stored['attachments'][string] | undefined): string | undefined {
+  return stub && `${stub.digest} ${stub.content_type}`;
 }

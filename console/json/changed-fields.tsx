@@ -69,9 +69,11 @@ function ShownField({ path, before, after, isClash }: ChangedField) {
   );
 }
 
-/** The value of an attachment is its digest, such as `md5-mKX1N8Ru…`. */
+/** The value of an attachment is its digest and its type, such as `md5-mKX1N8Ru… image/png`. */
 function fileOf(field: FieldValueOrMissing): string {
-  return field.kind === 'missing' ? '' : `${words().file} ${String(field.value).slice(4, 12)}`;
+  if (field.kind === 'missing') return '';
+  const value = String(field.value);
+  return `${words().file} ${value.slice(4, 12)},${value.slice(value.indexOf(' '))}`;
 }
 
 /** Strings keep their line breaks, so that prose reads as prose. */

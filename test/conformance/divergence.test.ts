@@ -449,6 +449,19 @@ const access: Checks = {
     const replication = { source: 'a', target: 'b' };
     expect((await request('POST', '/_replicate', replication, { authorization })).status).toBe(401);
   },
+  'replicated-stubs': async () => {
+    const path = `${await newDatabase()}/d`;
+    const typeAfter = async (query: string, type: unknown, fields: object) => {
+      const _attachments = { a: { stub: true, content_type: type } };
+      expect((await request('PUT', path + query, { ...fields, _attachments })).status).toBe(201);
+      return (await request('GET', path)).json._attachments.a.content_type;
+    };
+    const replicated = (...ids: string[]) => ({ _revisions: { start: ids.length, ids } });
+    await request('PUT', `${path}?new_edits=false`, { _rev: '1-a', _attachments: { a: { data: 'YQ==' } } });
+    expect(await typeAfter('?new_edits=false', 'text/csv', replicated('b', 'a'))).toBe('text/csv');
+    expect(await typeAfter('?new_edits=false', 'two\nlines', replicated('c', 'b', 'a'))).toBe('text/csv');
+    expect(await typeAfter('', 'text/html', { _rev: '3-c' })).toBe('text/csv');
+  },
   'undone-deletions': async () => {
     const path = `${await newDatabase()}/d`;
     await request('PUT', path, { _attachments: { a: { data: 'YQ==' } } });

@@ -1,8 +1,10 @@
-/** A person corrects the type of a file on the losing side of a conflict, whose generations are lower than that in which the file came. */
+/** People give one file other content types, on devices and through the client. */
 
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { DeviceDatabase } from '../../src/sdk/device/device.ts';
-import { noNetwork, RuledWorld } from './ruled-world.ts';
+import { type Conflict, ConflictError, type DeviceDatabase } from '../../src/sdk/device/device.ts';
+import { sizeOfRun } from '../runner/cases.ts';
+import { noNetwork, RuledWorld, soon } from './ruled-world.ts';
 import { type Item, ShoppingList, sidesIn } from './shopping-list.ts';
 
 const world = new RuledWorld();
@@ -12,6 +14,66 @@ const keepsFiles = `function (edited, before) {
   if (former && !edited._deleted && edited._attachments.photo.length !== former.length) throw { forbidden: 'Files stay.' };
 }`;
 
+const attach =
+  (rank: number, type: string, content = 'milk') =>
+  async (items: DeviceDatabase<Item>) =>
+    items.attach((await sidesIn(items))[rank]!, 'photo', new Blob([content], { type }));
+const photoOf = (type: string) => ({ _attachments: { photo: { content_type: type } } });
+
+const typesIn = async (items: DeviceDatabase<Item>) =>
+  (await sidesIn(items)).map((side) => side._attachments!.photo!.content_type);
+const conflictIn = async (items: DeviceDatabase<Item>): Promise<Conflict<Item> | undefined> =>
+  (await items.conflicts()[Symbol.asyncIterator]().next()).value;
+
+/** An item with a photo, which both people have. */
+async function listWithPhoto(validation: string | undefined, merges = true) {
+  const list = await ShoppingList.create(world, merges ? { '*': 'conflict' } : undefined, {});
+  const remote = world.client.database(list.name);
+  if (validation) await remote.put({ _id: '_design/rules', validate_doc_update: validation });
+  const [anna, ben] = [await list.person(false), await list.person(false)];
+  await anna.tab(noNetwork, attach(0, 'text/plain'));
+  await list.sidesAfter(anna, ben);
+  return { anna, ben, list, remote };
+}
+
+it.each([
+  ['keep', undefined],
+  ['keep', keepsFiles],
+  ['merged', undefined],
+])('concurrent types conflict, and the node stores the choice by `%s`, case %#', async (how, validation) => {
+  const { anna, ben, list, remote } = await listWithPhoto(validation);
+  await anna.tab(noNetwork, attach(0, 'image/png'));
+  await ben.tab(noNetwork, attach(0, 'image/jpeg'));
+  expect(await list.sidesAfter(anna, ben)).toHaveLength(2);
+  const chosen = await ben.tab(noNetwork, async (items) => {
+    const conflict = (await conflictIn(items))!;
+    const types = conflict.sides.map(({ document }) => document._attachments!.photo!.content_type);
+    expect(types.toSorted()).toEqual(['image/jpeg', 'image/png']);
+    const difference = { field: '_attachments.photo', sides: types.map((value) => ({ value })) };
+    expect(conflict.differences).toMatchObject([difference]);
+    const { document, rev } = conflict.sides[1]!;
+    await items.settle(conflict, how === 'keep' ? { keep: rev } : { merged: document });
+    return photoOf(types[1]!);
+  });
+  expect(await list.sidesAfter(ben, anna)).toMatchObject([chosen]);
+  expect(await remote.get('a')).toMatchObject(chosen);
+});
+
+it.each([undefined, keepsFiles])(
+  "the node stores the type that a device's merge has taken, case %#",
+  async (validation) => {
+    const { anna, ben, list, remote } = await listWithPhoto(validation);
+    await anna.tab(noNetwork, attach(0, 'image/png'));
+    await anna.sync();
+    // With more edits, Ben's side is the tree parent of the merge.
+    for (const note of ['one', 'two', 'cold']) await ben.patch({ set: { note } });
+    const merged = { note: 'cold', ...photoOf('image/png') };
+    expect(await list.sidesAfter(ben, anna)).toMatchObject([merged]);
+    expect(await remote.get('a')).toMatchObject(merged);
+  },
+);
+
+// The losing side of the conflict has lower generations than that in which the file came.
 it.each([
   ['a client', undefined],
   ['a device', undefined],
@@ -24,12 +86,68 @@ it.each([
   await ben.patch({ set: { note: 'cold' } });
   for (const note of ['one', 'two', 'three', 'four', 'five', 'warm']) await anna.patch({ set: { note } });
   await list.sidesAfter(anna, ben);
-  const attach = (rank: number, type: string) => async (items: DeviceDatabase<Item>) =>
-    items.attach((await sidesIn(items))[rank]!, 'photo', new Blob(['milk'], { type }));
   await anna.tab(noNetwork, attach(0, 'text/plain'));
   await list.sidesAfter(anna, ben);
   const correct = attach(1, 'image/png');
   await (writer === 'a client' ? correct(remote as never) : ben.tab(noNetwork, correct));
-  const corrected = { _attachments: { photo: { content_type: 'image/png' } } };
+  const corrected = photoOf('image/png');
   expect(await list.sidesAfter(ben, anna)).toMatchObject([corrected, corrected]);
 });
+
+/** A choice fails if it would drop a write that the person has just made. */
+function ignoreConflict(error: unknown): undefined {
+  if (!(error instanceof ConflictError)) throw error;
+}
+
+const kind = fc.constantFrom('type', 'type', 'content', 'note', 'count', 'settle', 'sync', 'sync', 'sync', 'compact');
+const steps = fc.array(fc.tuple(kind, fc.nat(2), fc.nat(1)), { maxLength: 14, size: 'max' });
+
+it.each([
+  ['merge', undefined],
+  ['merge', keepsFiles],
+  ['keep', undefined],
+])(
+  'under %s, the node and all devices keep each type that nobody has replaced, case %#',
+  async (resolver, validation) => {
+    const property = fc.asyncProperty(steps, async (story) => {
+      const { anna, ben, list, remote } = await listWithPhoto(validation, resolver === 'merge');
+      const database = world.node.databases.get(list.name);
+      const [unreplaced, chosen] = [new Set(['text/plain']), new Set<string>()];
+      for (const [step, [kind, who, wanted]] of story.entries()) {
+        // The third person writes through the client.
+        const person = [anna, ben][who];
+        const act = (work: (items: DeviceDatabase<Item>) => Promise<unknown>) =>
+          person?.tab(noNetwork, work) ?? work(remote as never);
+        if (kind === 'compact') {
+          database.compact();
+          await expect.poll(async () => (await database.info()).compactRunning, soon).toBe(false);
+        } else if (kind === 'sync') await person?.sync();
+        else
+          await act(async (items) => {
+            if (kind === 'note' || kind === 'count') return items.patch('a', { set: { [kind]: step } as Item });
+            const types = await typesIn(items);
+            const rank = wanted % types.length;
+            if (kind === 'settle') {
+              const conflict = await conflictIn(items);
+              const side = conflict?.sides[wanted];
+              if (!side || !(await items.settle(conflict, { keep: side.rev }).catch(ignoreConflict))) return;
+              const kept = side.document._attachments!.photo!.content_type;
+              for (const type of types) if (type !== kept) unreplaced.delete(type);
+              return chosen.add(kept);
+            }
+            await attach(rank, `image/t${step}`, kind === 'type' ? 'milk' : 'rice')(items);
+            unreplaced.add(`image/t${step}`).delete(types[rank]!);
+          });
+        await database.conflictsSettled();
+      }
+      await list.sidesAfter(anna, ben);
+      const shown = await typesIn(remote as never);
+      expect(await anna.tab(noNetwork, typesIn)).toEqual(shown);
+      expect(shown).toEqual(expect.arrayContaining([...unreplaced]));
+      // Without merges, a side keeps a type that somebody has replaced on another side.
+      if (resolver === 'merge') expect([...unreplaced, ...chosen]).toEqual(expect.arrayContaining(shown));
+    });
+    await fc.assert(property, { numRuns: sizeOfRun(8, 300) });
+  },
+  600_000,
+);

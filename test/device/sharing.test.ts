@@ -618,6 +618,17 @@ describe('on one node', () => {
       expect([await idsIn(mine), await idsIn(ours), ours.sync.refused]).toEqual([['a', 'm'], ['a'], []]);
     });
 
+    it('does not take a document for its copy if a file has another type there', async () => {
+      const { mine, ours } = await memo();
+      const withPhoto = (type: string) => ({
+        _id: 'p',
+        _attachments: { photo: { content_type: type, data: btoa('white') } },
+      });
+      await Promise.all([mine.put(withPhoto('image/png')), ours.put(withPhoto('text/plain'))]);
+      await expect(mine.move('p', ours)).rejects.toThrow(ConflictError);
+      expect(await idsIn(mine)).toContain('p');
+    });
+
     it('can be repeated after a failure, and brings an edit that is made meanwhile', async () => {
       const { mine, ours, phone, remote } = await memo();
       const [stop, sending] = [new AbortController(), gate()];

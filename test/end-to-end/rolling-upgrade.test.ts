@@ -28,7 +28,7 @@ import {
 } from './single-leader-cluster.ts';
 
 /** No operator has to pass through the last release. In a usual run, lasting-replications.test.ts upgrades the oldest one. */
-const releases = casesOfRun([lastReleaseVersion(), '0.4.0'], ['0.3.0']);
+const releases = casesOfRun([lastReleaseVersion(), '0.5.0', '0.4.0'], ['0.3.0']);
 const regionOf = { n1: 'seoul', n2: 'seoul', n3: 'paris' };
 /** Nine writers without a rest would take the processor time that a node needs to start. */
 const pauseMs = 50;

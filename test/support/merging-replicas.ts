@@ -1,5 +1,6 @@
 /** Replicas of one document for the tests of the rule `merge`. They store, copy and compact as nodes do. */
 
+import { contentTypesKeyOf } from '../../src/core/document/attachment-values.ts';
 import { flagRevisionBodiesCompacted, stemRevisionGraph } from '../../src/core/document/graph/graph-trimming.ts';
 import { deriveRevisionId, type RevisionId } from '../../src/core/document/graph/revision.ts';
 import {
@@ -24,11 +25,7 @@ import type { FieldMergeRule } from '../../src/core/document/merge/conflict-reso
 import { FieldWriteIdAllocator } from '../../src/core/document/merge/edit-field-versions.ts';
 import { revisionDigestUnderRules } from '../../src/core/document/merge/field-rule-flags.ts';
 import type { FieldRules } from '../../src/core/document/merge/field-rules.ts';
-import {
-  mergeableFieldsOf,
-  mergedFieldsToDocument,
-  type RevisionBodyAndAttachments,
-} from '../../src/core/document/merge/field-versions.ts';
+import { parseRevisionBody, type RevisionBodyAndAttachments } from '../../src/core/document/merge/field-versions.ts';
 import { mergeConflictingLeaves } from '../../src/core/document/merge/merge-leaves.ts';
 import {
   fieldVersionsAfterCompaction,
@@ -38,10 +35,12 @@ import {
 import type { DocumentHistoryReader } from '../../src/core/document/merge/traced-field-versions.ts';
 import { sha256Digest128 as digest } from '../../src/core/runtime/digest.ts';
 
+const usualType = 'text/plain';
+
 /** `_attachments` names the content of each attachment, and may give its type after a semicolon. */
 function contentOf({ _attachments = {}, ...fields }: JsonObject): RevisionBodyAndAttachments {
   const attachments = Object.entries(_attachments as Record<string, string>).map(([name, file]) => {
-    const [blob = '', contentType = 'text/plain'] = file.split(';');
+    const [blob = '', contentType = usualType] = file.split(';');
     return { name, blob, contentType, length: 1, digest: 'md5-x', revpos: 1 };
   });
   return { attachments, body: new TextEncoder().encode(canonicalJson(fields, 100)) };
@@ -90,8 +89,12 @@ export class MergingTestReplica implements DocumentHistoryReader {
   /** The winner first. Only documents with attachments have `_attachments`. */
   get sides(): readonly JsonObject[] {
     return this.live.map((revision) => {
-      const { _attachments, ...fields } = mergedFieldsToDocument(mergeableFieldsOf(this.contentOf(revision)!));
-      return Object.keys(_attachments as object).length > 0 ? { ...fields, _attachments } : fields;
+      const content = this.contentOf(revision)!;
+      const files = content.attachments.map(({ blob, contentType, name }) => [
+        name,
+        contentType === usualType ? blob : `${blob};${contentType}`,
+      ]);
+      return { ...parseRevisionBody(content), ...(files.length > 0 && { _attachments: Object.fromEntries(files) }) };
     });
   }
 
@@ -103,7 +106,10 @@ export class MergingTestReplica implements DocumentHistoryReader {
   ): RevisionId {
     const [content, deleted] = [contentOf(document ?? {}), document === undefined];
     const attachmentDigests = content.attachments.map(({ blob, name }) => [name, blob] as const);
-    const idempotencyKey = request?.key ?? (this.rules && this.#name);
+    const idempotencyKey =
+      request?.key ??
+      (this.rules && this.#name) ??
+      contentTypesKeyOf(content.attachments, this.contentOf(parents[0]!)?.attachments);
     const edit = { parents, deleted, body: content.body, attachmentDigests, idempotencyKey };
     const revision = deriveRevisionId(edit, revisionDigestUnderRules(digest, this.rules));
     const { live } = this;

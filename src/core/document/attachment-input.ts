@@ -49,7 +49,12 @@ function parseAttachment(name: string, attachment: JsonObject): AttachmentInput 
   const revpos = wholeNumber(name, attachment, 'revpos');
   const digest = text(name, attachment, 'digest');
   const origin = revpos === undefined ? {} : { revpos };
-  if (attachment.stub === true) return { kind: 'stub', name, ...origin, ...(digest === undefined ? {} : { digest }) };
+  if (attachment.stub === true) {
+    const { content_type: statedType } = attachment;
+    // A stub works without a type, and so with a malformed one too.
+    const stated = typeof statedType === 'string' && isValidContentType(statedType) && { statedType };
+    return { kind: 'stub', name, ...origin, ...(digest === undefined ? {} : { digest }), ...stated };
+  }
   const contentType = text(name, attachment, 'content_type') ?? attachmentContentTypeDefault;
   checkContentType(name, contentType);
   const encoding = contentEncoding(name, attachment);

@@ -37,7 +37,13 @@ interface AttachmentWithContent {
 
 /** An attachment as it arrives in a document's `_attachments`. */
 export type AttachmentInput =
-  | { readonly kind: 'stub'; readonly name: string; readonly digest?: string; readonly revpos?: number }
+  | {
+      readonly kind: 'stub';
+      readonly name: string;
+      readonly digest?: string;
+      readonly revpos?: number;
+      readonly statedType?: string;
+    }
   /** `data` is Base64 text, not yet decoded. */
   | (AttachmentWithContent & { readonly kind: 'inline'; readonly data: string })
   /** The content comes in a later part of the same multipart body. */

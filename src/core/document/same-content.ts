@@ -1,5 +1,6 @@
 /** The one test by which nodes and devices tell whether two revisions show the same body and attachments. */
 
+import { attachmentKeyOf } from './attachment-values.ts';
 import type { AttachmentStub } from './document.ts';
 import type { RevisionBodyAndAttachments } from './merge/field-versions.ts';
 
@@ -19,8 +20,7 @@ export function hasSameTextContent(a: TextContent, b: TextContent | undefined): 
 
 /** The type counts, because an edit may correct nothing else. The order and `revpos` do not, because replicas differ in them. */
 export function hasSameAttachments(a: readonly AttachmentStub[] = [], b: readonly AttachmentStub[] = []): boolean {
-  const keyOf = (stubs: typeof a) =>
-    String(stubs.map(({ blob, contentType, name }) => JSON.stringify([name, blob, contentType])).sort());
+  const keyOf = (stubs: typeof a) => JSON.stringify(stubs.map(attachmentKeyOf).sort());
   return a.length === b.length && keyOf(a) === keyOf(b);
 }
 

@@ -442,7 +442,7 @@ async function storeAttachments(
         stub.length === (one.length ?? stub.length) &&
         stub.revpos === revpos,
     );
-    if (isHere) edits[index] = { kind: 'keep', name, digest, revpos };
+    if (isHere) edits[index] = { kind: 'keep', name, digest, revpos, statedType: contentType };
     else wanted.push({ one, index });
   }
   try {

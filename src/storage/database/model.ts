@@ -87,6 +87,8 @@ export interface KeepAttachmentEdit {
   readonly name: string;
   readonly digest?: string;
   readonly revpos?: number;
+  /** The stub's `content_type`. A replicated revision gets this type. An edit only chooses by it among the sides that it resolves. */
+  readonly statedType?: string;
 }
 
 /** A content that is durable in the database; see Database.storeBlob. */

@@ -25,13 +25,13 @@ import {
   versionedSubfieldOf,
   writeIdOfRevision,
 } from './field-versions.ts';
+import { withComparableValues } from './outlines.ts';
 import {
   type DocumentHistoryReader,
   deriveFieldVersionsFromAncestors,
   deriveFromParents,
   pathToAncestorWithFieldVersions,
   type RevisionWithFieldVersions,
-  withComparableValues,
   withInitialFieldVersions,
 } from './traced-field-versions.ts';
 

@@ -13,6 +13,7 @@
  */
 
 import { assert } from '../../errors/errors.ts';
+import { contentTypesKeyOf } from '../attachment-values.ts';
 import {
   type DigestFunction,
   deriveRevisionId,
@@ -70,7 +71,7 @@ export function createMergeRevision(
   { deleted, body, attachments: stubs }: Pick<ResolvableLeaf, 'deleted' | 'body' | 'attachments'>,
   stamp: HlcStamp | undefined,
   digest: DigestFunction,
-  idempotencyKey?: string,
+  key?: string,
 ): LeafMergeResult {
   // The tree parent must be one generation before its child, so that paths are consistent. A tombstone may be the tree parent.
   const ordered = leaves.toSorted((a, b) => generationOf(b.revision) - generationOf(a.revision));
@@ -89,6 +90,9 @@ export function createMergeRevision(
       : { ...stub, revpos: stub.revpos && revpos };
   });
   const attachmentDigests = attachments.map(({ name, blob }) => [name, blob] as const);
+  // A node derives the id of a device's merge to check its parents, and does so without types.
+  const types = parents.length === 1 ? contentTypesKeyOf(attachments, treeParent.attachments) : undefined;
+  const idempotencyKey = types ? (key ?? '') + types : key;
   const revision = deriveRevisionId({ parents, deleted, body, attachmentDigests, idempotencyKey }, digest);
   return { kind: 'merged', revision: { revision, parents, deleted, body, attachments, stamp } };
 }

@@ -13,6 +13,7 @@
  * derives those of revisions that came without any, and field-merge.ts compares them.
  */
 
+import { attachmentValuesOf } from '../attachment-values.ts';
 import type { AttachmentStub } from '../document.ts';
 import { type DigestFunction, generationOf, type RevisionId } from '../graph/revision.ts';
 import { findRevisionGraphNode, type RevisionGraph } from '../graph/revision-graph.ts';
@@ -51,7 +52,7 @@ export interface FieldVersions extends FieldVersionVector {
   readonly counts?: (FieldVersionVector & { readonly body: string }) | undefined;
   /** The revision deleted one side of a conflict. These are the writes of the values that no other side had. */
   readonly dropped?: FieldVersionVector | undefined;
-  /** Stands in for the content after a compaction; see traced-field-versions.ts. */
+  /** Stands in for the content after a compaction; see outlines.ts. */
   readonly outline?: JsonObject | undefined;
   /** See write-times.ts. Exactly the field versions that were recorded under `fields` have this. */
   readonly times?: Readonly<Record<FieldWriteId, number>> | undefined;
@@ -141,8 +142,7 @@ export function mergeableFieldsOf(content: RevisionBodyAndAttachments): JsonObje
   const { yjs, ...fields } = parseRevisionBody(content);
   const { text } = fields;
   const joined = yjs !== undefined && { text: new TextWithState({ ...(text !== undefined && { text }), yjs }) };
-  const blobs = content.attachments.map(({ blob, name }) => [name, blob]);
-  return { ...fields, ...joined, _attachments: Object.fromEntries(blobs) };
+  return { ...fields, ...joined, _attachments: attachmentValuesOf(content.attachments) };
 }
 
 /** Undoes {@link mergeableFieldsOf}, except that `_attachments` stays. */

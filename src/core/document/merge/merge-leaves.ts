@@ -17,6 +17,7 @@
  */
 
 import { assert } from '../../errors/errors.ts';
+import { attachmentKeyOf, parseAttachmentValue } from '../attachment-values.ts';
 import type { AttachmentStub } from '../document.ts';
 import { type DigestFunction, generationOf, type RevisionId, revisionGenerationMax } from '../graph/revision.ts';
 import { derivedTombstoneIdOf } from '../graph/tree-projection.ts';
@@ -26,7 +27,6 @@ import { canonicalStoredJson } from '../json/canonical-json.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import { hasSameContent } from '../same-content.ts';
 import { descendsFromTextMerge, digestWithTextMergeFlag } from '../text/text-merge-flag.ts';
-import { attachmentKeyOf, latestStubsOf } from './attachment-types.ts';
 import { deriveComparableFieldVersions } from './common-origin.ts';
 import {
   type ConflictResolution,
@@ -320,7 +320,7 @@ function goalsOf(
   );
   const joined = withoutRemovalsOfRivals(withOwn, { digest, rules });
   const talliesOf = (field: Pick<Side, 'vector'>) => (scope.hasTallies ? formatTallies(field.vector) : '');
-  const stubs = latestStubsOf(sides);
+  const stubs = stubsOf(sides);
   // Borrowed field versions do not tell of their side's text.
   const areVersionsComplete = sides.every(
     ({ isTwin, vector }) => vector !== emptyVersionVector && !(isTwin && texts.length > 0),
@@ -379,6 +379,12 @@ function stateOfSide(side: Side, { areVersionsWanted, next, result, tallies }: S
   return side.stored === undefined || side.stored.origin !== side.vector.origin ? 'new_origin' : 'current';
 }
 
+/** Of equal attachments, a device takes one that no node has yet, because its merge may have to bring the content. */
+function stubsOf(sides: readonly Side[]): ReadonlyMap<string, AttachmentStub> {
+  const all = sides.flatMap(({ leaf }) => leaf.attachments).sort((a, b) => b.revpos - a.revpos);
+  return new Map(all.map((stub) => [attachmentKeyOf(stub), stub]));
+}
+
 function contentOf(
   { value }: MergedConflictSide,
   text: JsonObject | undefined,
@@ -387,8 +393,8 @@ function contentOf(
   const { _attachments, ...fields } = mergedFieldsToDocument(value as JsonObject);
   const attachments = Object.entries(_attachments as Record<string, string>)
     .sort(([a], [b]) => (a < b ? -1 : 1))
-    .map(([name, blob]) => {
-      const stub = stubs.get(attachmentKeyOf({ blob, name }));
+    .map(([name, file]) => {
+      const stub = stubs.get(attachmentKeyOf({ name, ...parseAttachmentValue(file) }));
       assert(stub, 'each attachment of a merge comes from one of its sides');
       return stub;
     });

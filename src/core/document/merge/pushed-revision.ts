@@ -19,7 +19,6 @@ import { formatRevisionId, generationOf, type RevisionId } from '../graph/revisi
 import { findRevisionGraphNode, isLeafRevision, revisionGraphNodeOf } from '../graph/revision-graph.ts';
 import { isJsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import { hasSameContent } from '../same-content.ts';
-import { listTypeCorrections } from './attachment-types.ts';
 import { checkPushedFieldVersions } from './checked-field-versions.ts';
 import type { MultiParentRevision, ResolvableLeaf } from './conflict-resolution.ts';
 import { type Detour, type DetourCheck, type DetourResult, planDetourChecks } from './detours.ts';
@@ -217,10 +216,7 @@ function reviewFieldVersions(
   const detourResults = new Map(pushed.detourResults.map(([path, result]) => [JSON.stringify(path), result]));
   const detours: Detour[] = [];
   const linked = new Map(findLinkedFields(own, history.digest).map(({ from, to }) => [JSON.stringify(from), to]));
-  const corrected = new Set(listTypeCorrections(sides.slice(0, 1), pushed).map(({ path }) => JSON.stringify(path)));
   const judge = (detour: Detour) => {
-    // The function has seen the new type of this attachment, so the write needs no further proof.
-    if (corrected.has(JSON.stringify(detour.path))) return 'allowed';
     // A value that fits the old name of a renamed field stands under the new one.
     const to = detour.source === 'made_up' && linked.get(JSON.stringify(detour.path));
     const value = to ? (ownFieldIfJsonObject(own.value, to) ?? ownFieldIfJsonObject(bases[0]?.value, to)) : undefined;

@@ -20,13 +20,13 @@ import {
   type FieldVersionVector,
   writeIdOfRevision,
 } from './field-versions.ts';
+import { outlineOf, withComparableValues } from './outlines.ts';
 import { ruledForeignRevision, ruledLocalEdit, ruledOutdatedEdit, withStoredTallies } from './ruled-revisions.ts';
 import { isCounterTally } from './tallies.ts';
 import {
   type DocumentHistoryReader,
   deriveFieldVersionsFromAncestors,
   deriveFromParents,
-  outlineOf,
   readStoredFieldVersions,
   withInitialFieldVersions,
 } from './traced-field-versions.ts';
@@ -122,12 +122,14 @@ function droppedBy(history: DocumentHistoryReader, revision: RevisionId): FieldV
       (leaf) =>
         !leaf.deleted && !createAncestorWritePredicate(graph, leaf.revision, digest)(writeIdOfRevision(parent, digest)),
     )
-    .map((leaf) => withInitialFieldVersions(history, leaf.revision)?.value);
-  const side =
-    others.length > 0 && !others.includes(undefined) ? deriveFieldVersionsFromAncestors(history, parent) : undefined;
-  return (
-    side &&
-    findWritesUniqueToConflictSide(side, side.isOutline ? others.map((other) => outlineOf(other!, digest)) : others)
+    .map((leaf) => withInitialFieldVersions(history, leaf.revision));
+  if (others.length === 0 || !others.every((other) => other !== undefined)) return undefined;
+  const side = deriveFieldVersionsFromAncestors(history, parent);
+  if (side === undefined) return undefined;
+  const [own, ...rivals] = withComparableValues([side, ...others], digest);
+  return findWritesUniqueToConflictSide(
+    own!,
+    rivals.map(({ value }) => value),
   );
 }
 

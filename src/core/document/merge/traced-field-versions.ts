@@ -1,7 +1,7 @@
 /**
  * Finds the per-field version vectors of a revision, for recorded-field-versions.ts and for merges. Revisions
  * from PouchDB, CouchDB and earlier releases come without any, so the contents of their ancestors tell what they
- * changed. Compaction leaves an outline of a content for this, with a short hash in place of each value.
+ * changed. Compaction leaves an outline of a content for this (outlines.ts).
  *
  * Nothing is assumed. If the content of a revision from which two branches start is missing, there are no field versions. Another replica
  * may have that content, and then merges.
@@ -10,19 +10,16 @@
 import { type DigestFunction, generationOf, type RevisionId } from '../graph/revision.ts';
 import { findRevisionGraphNode, type RevisionGraph, revisionGraphNodeOf } from '../graph/revision-graph.ts';
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
-import { type HasAttachments, listTypeCorrections } from './attachment-types.ts';
 import {
   computeEditFieldVersions,
   type FieldWriteIdAllocator,
   type FieldWriteIdOptions,
 } from './edit-field-versions.ts';
-import { fieldValueComparisonKey } from './field-merge.ts';
 import type { FieldRules } from './field-rules.ts';
 import {
   createAncestorWritePredicate,
   createSeenWritePredicate,
   decodeFieldVersions,
-  digestOfString,
   type FieldVersions,
   type FieldVersionVector,
   initialFieldVersions,
@@ -30,6 +27,7 @@ import {
   type RevisionBodyAndAttachments,
   type VersionedField,
 } from './field-versions.ts';
+import { withComparableValues } from './outlines.ts';
 
 /** What a replica has of a document. */
 export interface DocumentHistoryReader {
@@ -46,7 +44,7 @@ export interface DocumentHistoryReader {
   readonly timeOf?: ((revision: RevisionId) => number | undefined) | undefined;
 }
 
-export interface RevisionWithFieldVersions extends VersionedField<FieldVersions>, HasAttachments {
+export interface RevisionWithFieldVersions extends VersionedField<FieldVersions> {
   readonly value: JsonObject;
   readonly isOutline?: boolean;
 }
@@ -54,12 +52,6 @@ export interface RevisionWithFieldVersions extends VersionedField<FieldVersions>
 /** The most contents that are compared in a row. */
 const pathLengthMax = 8;
 const noFields = { _attachments: {} };
-
-export function outlineOf(value: JsonObject, digest: DigestFunction): JsonObject {
-  const outlined = (each: unknown) =>
-    isJsonObject(each) ? outlineOf(each, digest) : digestOfString(fieldValueComparisonKey(each), digest).slice(0, 10);
-  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, outlined(each)]));
-}
 
 export function readStoredFieldVersions(
   { digest, fieldVersionsOf, graph }: DocumentHistoryReader,
@@ -99,8 +91,7 @@ export function withInitialFieldVersions(
   const value = fields ?? readStoredFieldVersions(history, revision)?.outline;
   if (!isJsonObject(value)) return undefined;
   const descendsFrom = createAncestorWritePredicate(graph, revision, digest);
-  const vector = initialFieldVersions(revision, digest);
-  return { value, descendsFrom, isOutline: !fields, vector, attachments: content?.attachments };
+  return { value, descendsFrom, isOutline: !fields, vector: initialFieldVersions(revision, digest) };
 }
 
 /**
@@ -114,19 +105,7 @@ export function deriveFromParents(
 ): RevisionWithFieldVersions {
   const known = parents.filter((each) => each !== undefined);
   const [after, ...before] = withComparableValues([own, ...known], author.digest);
-  const corrections = listTypeCorrections(known, own);
-  const options =
-    corrections.length > 0 ? { ...author, knownWrites: [...(author.knownWrites ?? []), ...corrections] } : author;
-  return { ...own, vector: computeEditFieldVersions(before, revision, after!.value, options) };
-}
-
-/** All become outlines if one of them is an outline. */
-export function withComparableValues(
-  revisions: readonly RevisionWithFieldVersions[],
-  digest: DigestFunction,
-): readonly RevisionWithFieldVersions[] {
-  if (!revisions.some(({ isOutline }) => isOutline)) return revisions;
-  return revisions.map((each) => (each.isOutline ? each : { ...each, value: outlineOf(each.value, digest) }));
+  return { ...own, vector: computeEditFieldVersions(before, revision, after!.value, author) };
 }
 
 /** The tree path from a revision back to the nearest one that has field versions. Empty when none is near. */

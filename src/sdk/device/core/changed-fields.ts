@@ -1,13 +1,14 @@
 /** Lists the fields in which two bodies differ, by their paths. The device remembers its own writes and saves by these paths. */
 
+import { attachmentValuesOf } from '../../../core/document/attachment-values.ts';
 import { isJsonObject, ownFieldIfJsonObject } from '../../../core/document/json/json-values.ts';
 import { digestOfString } from '../../../core/document/merge/field-versions.ts';
 import type { DeviceWriteContext } from './document-entry.ts';
 import type { DeviceEdit } from './edits.ts';
 
 /** Attachments count as one more object, as they do in a merge. */
-export function writableFieldsOf({ attachments = [], body }: Pick<DeviceEdit, 'attachments' | 'body'>): unknown {
-  return { ...JSON.parse(body), _attachments: Object.fromEntries(attachments.map(({ blob, name }) => [name, blob])) };
+export function writableFieldsOf({ attachments, body }: Pick<DeviceEdit, 'attachments' | 'body'>): unknown {
+  return { ...JSON.parse(body), _attachments: attachmentValuesOf(attachments) };
 }
 
 /** The path is the JSON of each name, joined by commas. */

@@ -9,6 +9,7 @@
  * next one. Neither the write nor the list of conflicts makes that merge, because the program may go on with the revisions that it has read.
  */
 
+import { attachmentValuesOf } from '../../../core/document/attachment-values.ts';
 import { isJsonObject } from '../../../core/document/json/json-values.ts';
 import { type ChangedField, listChangedFields } from './changed-fields.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
@@ -63,12 +64,11 @@ export function findMergeBeyondChoice(
 
 /** Each object gets a member with a value that no document has, so that an empty one differs from a missing one. */
 function comparableFieldsOf(
-  { attachments = [], body }: Pick<DeviceEdit, 'attachments' | 'body'>,
+  { attachments, body }: Pick<DeviceEdit, 'attachments' | 'body'>,
   { writer }: DeviceWriteContext,
 ): unknown {
   const withMember = (_: string, value: unknown) => (isJsonObject(value) ? { '': writer, ...value } : value);
-  const files = attachments.map(({ blob, contentType, name }) => [name, `${blob} ${contentType}`]);
-  return { ...JSON.parse(body, withMember), _attachments: Object.fromEntries(files) };
+  return { ...JSON.parse(body, withMember), _attachments: attachmentValuesOf(attachments) };
 }
 
 /** Whether a list was made from `next`: it has what that one adds to `former`, and lacks what it removes. A new order proves nothing. */

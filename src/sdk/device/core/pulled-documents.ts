@@ -4,6 +4,7 @@
  * device's own would look like a conflict: the entry then becomes stale, and waits for the full history.
  */
 
+import { attachmentKeyOf } from '../../../core/document/attachment-values.ts';
 import type { AttachmentStub } from '../../../core/document/document.ts';
 import { revisionWithAncestors } from '../../../core/document/graph/ancestors.ts';
 import { purgeLeafRevisions } from '../../../core/document/graph/graph-trimming.ts';
@@ -120,7 +121,9 @@ function joinedVersions(
   { rules }: DeviceWriteContext,
 ): DeviceDocumentVersion[] {
   // A node knows an attachment by a digest that it computes itself. With this digest the content need not be sent again.
-  const stubs = versions.flatMap(({ attachments = [] }) => attachments);
+  const stubs = new Map(
+    versions.flatMap(({ attachments = [] }) => attachments.map((stub) => [attachmentKeyOf(stub), stub])),
+  );
   // Under rules, a node completes the field versions of an edit that was made without them.
   const completed = (own: SyncedRevision) => {
     const { madeMs, marks } = (rules && versions.find(({ rev }) => rev === own.rev)) ?? own;
@@ -130,9 +133,9 @@ function joinedVersions(
     ...version,
     ...completed(version),
     draft: findRevisionGraphNode(theirs, version.rev) ? undefined : version.draft,
-    attachments: version.attachments?.map(
-      (own) => stubs.find(({ blob, name }) => blob === own.blob && name === own.name) ?? own,
-    ),
+    attachments:
+      versions.find(({ rev }) => rev === version.rev)?.attachments ??
+      version.attachments?.map((own) => stubs.get(attachmentKeyOf(own)) ?? own),
   }));
   return [...held, ...versions.filter(({ rev }) => !findRevisionInDeviceEntry(entry, rev))];
 }

@@ -1,5 +1,6 @@
 /** Lists the unresolved conflicts of the browser's offline replica, for an app's `conflicts` and `liveConflicts`. */
 
+import { createAttachmentDescriber } from '../../../core/document/attachment-values.ts';
 import { formatFieldPath } from '../../../core/document/json/field-paths.ts';
 import { diffDocumentFields, type FieldValueOrMissing } from '../../../core/document/merge/field-differences.ts';
 import { conflictAncestorOf, parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
@@ -45,9 +46,10 @@ function conflictOf<Body>(
   database.sideReads.noteSides(id);
   const sides = distinctSidesOf(entry, facts);
   const base = findRevisionInDeviceEntry(entry, conflictAncestorOf(parseRevisionHistory(entry.history))[0]);
+  const describeAttachments = createAttachmentDescriber(sides.map(({ attachments }) => attachments));
   const toComparable = (version: SyncedRevision) => ({
     ...JSON.parse(JSON.stringify({ ...database.parseDocument(id, version), _id: undefined, _rev: undefined })),
-    _attachments: Object.fromEntries(version.attachments?.map(({ digest, name }) => [name, digest]) ?? []),
+    _attachments: describeAttachments(version.attachments),
   });
   const toPublicValue = ({ kind, ...field }: FieldValueOrMissing) => field;
   return {

@@ -1,5 +1,6 @@
 /** A browser device's `move`: copies a document to another database, and deletes it once a node has the copy. */
 
+import { attachmentKeyOf } from '../../../core/document/attachment-values.ts';
 import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import { parseStoredJson } from '../../../core/document/json/stored-json.ts';
 import type { SyncedRevision } from '../../../core/sync/synced-document.ts';
@@ -87,6 +88,6 @@ async function presentBody({ body }: SyncedRevision): Promise<string> {
 }
 
 async function contentFingerprint(version: SyncedRevision): Promise<string> {
-  const files = version.attachments?.map(({ blob, name }) => `${blob} ${name}`) ?? [];
+  const files = version.attachments?.map(attachmentKeyOf) ?? [];
   return JSON.stringify([await presentBody(version), files.sort()]);
 }

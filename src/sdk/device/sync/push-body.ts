@@ -68,7 +68,7 @@ async function attachmentParts(
     named.push(',', `${JSON.stringify(stub.name)}:`);
     if (content)
       named.push(`{"content_type":${JSON.stringify(stub.contentType)},"data":"`, await base64Of(content), '"}');
-    else named.push(JSON.stringify({ stub: true, digest: stub.digest }));
+    else named.push(JSON.stringify({ stub: true, digest: stub.digest, content_type: stub.contentType }));
   }
   return named[0] ? [',"_attachments":{', ...named.slice(1), '}'] : [];
 }

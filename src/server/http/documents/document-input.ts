@@ -81,12 +81,9 @@ async function storeAttachment(
   input: AttachmentInput,
   contents: MultipartAttachmentBlobs | undefined,
 ): Promise<AttachmentEdit> {
-  const { name } = input;
+  if (input.kind === 'stub') return { ...input, kind: 'keep' };
+  const { contentType, name } = input;
   const revpos = input.revpos === undefined ? {} : { revpos: input.revpos };
-  if (input.kind === 'stub') {
-    return { kind: 'keep', name, ...revpos, ...(input.digest === undefined ? {} : { digest: input.digest }) };
-  }
-  const { contentType } = input;
   if (input.kind === 'inline') {
     const spooled = exchange.attachmentSpooler?.contentOf(input.data);
     const bytes = spooled?.read() ?? singleChunkStream(Buffer.from(input.data, 'base64'));

@@ -3,6 +3,7 @@
  * response. conflict-explanation.ts calls it, directly or as a job of a merge thread.
  */
 
+import { createAttachmentDescriber } from '../../../core/document/attachment-values.ts';
 import { formatFieldPath } from '../../../core/document/json/field-paths.ts';
 import type { JsonObject } from '../../../core/document/json/json-values.ts';
 import { parseLosslessJson, stringifyLosslessJson } from '../../../core/document/json/lossless-json.ts';
@@ -50,7 +51,8 @@ export function diffConflictSides({ ancestor, rules, sides }: ConflictSideConten
     }
     return first;
   };
-  const [fields, attachments] = [compare(fieldsOf), compare(digestsOf)];
+  const describe = createAttachmentDescriber(sides.map((side) => side.attachments));
+  const [fields, attachments] = [compare(fieldsOf), compare((record) => describe(record.attachments))];
   if (rules === undefined || sides.length < 2 || fields.length + attachments.length > 0)
     return { fields, attachments, isCut };
   return {
@@ -85,10 +87,6 @@ function* changedTalliedFields(
 
 function fieldsOf({ body }: RevisionBodyRecord): JsonObject {
   return parseLosslessJson(body) as JsonObject;
-}
-
-function digestsOf({ attachments }: RevisionBodyRecord): JsonObject {
-  return Object.fromEntries(attachments.map(({ digest, name }) => [name, digest]));
 }
 
 function formatList(all: Iterable<FieldDifference>, named: (path: readonly string[]) => object) {

@@ -6,9 +6,8 @@
 import { createHash } from 'node:crypto';
 import { type InspectedCopy, type InspectedLeaf, unknownRevision } from '../../../core/check/odd-copies.ts';
 import { type DocumentDigest, digestOfLeafContent, type LeafDigest } from '../../../core/check/replica-digests.ts';
-import { deriveRevisionId, type RevisionId } from '../../../core/document/graph/revision.ts';
+import type { RevisionId } from '../../../core/document/graph/revision.ts';
 import { findRevisionGraphNode, type RevisionGraphNode } from '../../../core/document/graph/revision-graph.ts';
-import { matchesDerivedId } from '../../../core/document/merge/carried-edits.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../../../core/runtime/time-slices.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { databaseKeyKinds, documentIdOfKey, successorKey } from '../../store/keys.ts';
@@ -27,6 +26,7 @@ import {
   type RevisionBodyRecord,
 } from '../storage/records.ts';
 import { purgeCovers } from '../writing/purge-fence.ts';
+import { isProvenById } from './proven-contents.ts';
 
 /** The ids above `after`, up to and including `through`. Without one of them, the range is open at that end. */
 interface IdRangeOfPage {
@@ -147,16 +147,15 @@ export class LeafDigestReader {
     return leaves;
   }
 
-  async #inspectLeaf(head: DocumentHead, { parents, revision }: RevisionGraphNode): Promise<InspectedLeaf> {
+  async #inspectLeaf(head: DocumentHead, node: RevisionGraphNode): Promise<InspectedLeaf> {
+    const { revision } = node;
     const content = this.#contentOf(head, revision);
     if (content === undefined) return { ...lostHead, revision };
-    const { attachments, body, stamp } = content;
-    const attachmentDigests = attachments.map(({ blob, name }) => [name, blob] as const);
-    const derived = deriveRevisionId({ parents, deleted: false, body, attachmentDigests }, this.#records.digest);
+    const { attachments, stamp } = content;
     const digest = await this.#digestOf(content);
     const blobs = attachments.map(({ blob }) => blob).sort();
     const contents = blobs.length === 0 ? undefined : this.#records.digest(Buffer.from(blobs.join()));
-    return { revision, digest, stamp, isProven: matchesDerivedId(revision, derived), contents };
+    return { revision, digest, stamp, isProven: isProvenById(node, content, this.#records.digest), contents };
   }
 
   #contentOf(head: DocumentHead, revision: RevisionId): RevisionBodyRecord | undefined {

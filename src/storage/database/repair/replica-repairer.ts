@@ -10,14 +10,8 @@
  */
 
 import { flagRevisionBodiesCompacted } from '../../../core/document/graph/graph-trimming.ts';
-import {
-  deriveRevisionId,
-  generationOf,
-  type RevisionId,
-  revisionDigestOf,
-} from '../../../core/document/graph/revision.ts';
+import { generationOf, type RevisionId, revisionDigestOf } from '../../../core/document/graph/revision.ts';
 import { findRevisionGraphNode, isLeafRevision } from '../../../core/document/graph/revision-graph.ts';
-import { matchesDerivedId } from '../../../core/document/merge/carried-edits.ts';
 import { revisionGraphFromTombstones } from '../../../core/leaderless/graves.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import {
@@ -46,6 +40,7 @@ import {
 } from '../storage/records.ts';
 import { applyReplicatedRevisions } from '../writing/apply-writes.ts';
 import type { DamagedDocumentState } from '../writing/write-batch.ts';
+import { isProvenById } from './proven-contents.ts';
 import {
   type DamagedDocumentHead,
   type DatabaseRecountBaseline,
@@ -365,12 +360,7 @@ export class DiskDamageRepairer {
         const node = findRevisionGraphNode(head.graph, head.winner);
         if (node === undefined) continue;
         const { deleted, parents } = node;
-        const attachmentDigests = head.attachments.map((stub) => [stub.name, stub.blob] as const);
-        const derived = deriveRevisionId(
-          { parents, deleted, body: head.body, attachmentDigests },
-          this.#context.digest,
-        );
-        if (matchesDerivedId(head.winner, derived))
+        if (isProvenById(node, head, this.#context.digest))
           return [salvagedRevision({ id, revision: head.winner, deleted, parents }, head)];
       } catch {
         // Bytes that cannot be decoded have nothing to recover.

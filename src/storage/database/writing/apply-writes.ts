@@ -645,14 +645,17 @@ export function createAncestorAttachmentFinder(
   // Each ancestor is read once for all stubs, and only when a stub needs it.
   const unread = storedAncestors(head, path);
   const read = new Map<string, { readonly stub: AttachmentStub; readonly isOfAncestor: boolean }[]>();
-  return ({ digest, name, revpos }) => {
+  return ({ digest, name, revpos, statedType }) => {
     for (let tried = 0; ;) {
       const candidates = read.get(name) ?? [];
       for (; tried < candidates.length; tried++) {
         const { isOfAncestor, stub } = candidates[tried]!;
-        if (digest === undefined || stub.digest === digest || (stub.revpos === revpos && isOfAncestor))
-          // A replicator leaves out a content that is older than a revision which its target has, even if that is a tombstone.
-          return revpos === undefined && head.deleted ? { ...stub, revpos: path.start } : stub;
+        if (digest !== undefined && stub.digest !== digest && !(stub.revpos === revpos && isOfAncestor)) continue;
+        // A merge may have taken the same content with another type from another side.
+        if (statedType !== undefined && statedType !== stub.contentType)
+          return { ...stub, contentType: statedType, revpos: path.start };
+        // A replicator leaves out a content that is older than a revision which its target has, even if that is a tombstone.
+        return revpos === undefined && head.deleted ? { ...stub, revpos: path.start } : stub;
       }
       const next = unread.next();
       if (next.done === true) return undefined;

@@ -14,6 +14,7 @@
  * conflict says something of earlier attempts only where `wouldRecogniseRepetition` holds.
  */
 
+import { contentTypesKeyOf } from '../../../core/document/attachment-values.ts';
 import type { AttachmentStub } from '../../../core/document/document.ts';
 import {
   type DigestFunction,
@@ -88,7 +89,10 @@ export function buildRevisionFromEdit(
     deleted: edit.deleted,
     body,
     attachmentDigests: stubs.map((stub) => [stub.name, stub.blob] as const),
-    idempotencyKey: keyOfEdit(batch, edit, settings) ?? keyUnderFieldRules(batch, parents),
+    idempotencyKey:
+      keyOfEdit(batch, edit, settings) ??
+      keyUnderFieldRules(batch, parents) ??
+      contentTypesKeyOf(stubs, before?.attachments),
   };
   const digest = edit.patch === undefined ? settings.digest : digestWithPatchTag(settings.digest, edit.idempotencyKey!);
   const revision = deriveRevisionId(content, revisionDigestUnderRules(digest, batch.fieldRules));
@@ -159,20 +163,21 @@ function stubFinder(
   generation: number,
 ): (wanted: KeepAttachmentEdit) => AttachmentStub | undefined {
   const own = new Map(before?.attachments.map((stub) => [stub.name, stub]));
-  /** By name and digest, and by name alone. Each side is read once, and only when a stub needs it. */
-  const ofOthers = new Map<string, AttachmentStub>();
-  const keyOf = (name: string, digest = '') => `${digest} ${name}`;
-  const unread = others.toReversed();
-  return ({ digest, name, revpos }) => {
+  /** By name. The other sides are read once, and only when a stub needs them. */
+  const ofOthers = new Map<string, AttachmentStub[]>();
+  const unread = [...others];
+  return ({ digest, name, revpos, statedType }) => {
     const named = own.get(name);
     // A stub with another `revpos` belongs to a document that had another attachment under this name.
     const kept = revpos === undefined || named?.revpos === revpos ? named : undefined;
-    if (head === undefined || (kept !== undefined && kept.digest === digest)) return kept;
-    while (unread.length > 0 && !ofOthers.has(keyOf(name, digest)))
-      for (const stub of readRevisionBodyInBatch(batch, head, unread.pop()!)?.attachments ?? [])
-        for (const key of [keyOf(stub.name, stub.digest), keyOf(stub.name)])
-          if (!ofOthers.has(key)) ofOthers.set(key, stub);
-    const other = ofOthers.get(keyOf(name, digest));
+    const hasType = ({ contentType }: AttachmentStub) => contentType === (statedType ?? contentType);
+    const isKeptMeant = kept !== undefined && kept.digest === digest;
+    if (head === undefined || (isKeptMeant && hasType(kept))) return kept;
+    for (const side of unread.splice(0))
+      for (const stub of readRevisionBodyInBatch(batch, head, side)?.attachments ?? [])
+        if (!ofOthers.get(stub.name)?.push(stub)) ofOthers.set(stub.name, [stub]);
+    const meant = ofOthers.get(name)?.filter((stub) => stub.digest === (digest ?? stub.digest)) ?? [];
+    const other = meant.find(hasType) ?? (isKeptMeant ? undefined : meant[0]);
     return other === undefined ? kept : { ...other, revpos: generation };
   };
 }
@@ -195,7 +200,7 @@ export function findIdempotentEditOutcome(
     if (made.kind === 'failed') continue;
     const revision = findWithOrWithoutRules(graph, made.revision);
     if (revision === undefined) continue;
-    // The id does not cover the content types of attachments, so it cannot keep two such edits apart.
+    // With a client's key, the id does not cover the content types of attachments, so it cannot keep two such edits apart.
     if (hasOtherContentTypes(batch, head, revision, made.stubs))
       return { kind: 'failed', id: edit.id, error: failure('conflict') };
     // A lost leader made the revision, and other writes overtook it before it came back. It is in the history, but the
