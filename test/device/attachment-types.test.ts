@@ -1,7 +1,7 @@
 /** People give one file other content types, on devices and through the client. */
 
 import * as fc from 'fast-check';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { type Conflict, ConflictError, type DeviceDatabase } from '../../src/sdk/device/device.ts';
 import { sizeOfRun } from '../runner/cases.ts';
 import { noNetwork, RuledWorld, soon } from './ruled-world.ts';
@@ -94,60 +94,69 @@ it.each([
   expect(await list.sidesAfter(ben, anna)).toMatchObject([corrected, corrected]);
 });
 
-/** A choice fails if it would drop a write that the person has just made. */
-function ignoreConflict(error: unknown): undefined {
-  if (!(error instanceof ConflictError)) throw error;
+/** The model. Each write has a type of its own, and replaces the types that its author has edited or rejected. */
+class WrittenTypes {
+  readonly unreplaced = new Set(['text/plain']);
+  /** A choice writes a type anew, which somebody else may have replaced meanwhile. */
+  readonly chosen = new Set<string>();
+
+  async attach(items: DeviceDatabase<Item>, wanted: number, type: string, content: string): Promise<void> {
+    const types = await typesIn(items);
+    const rank = wanted % types.length;
+    await attach(rank, type, content)(items);
+    this.unreplaced.add(type).delete(types[rank]!);
+  }
+
+  async settle(items: DeviceDatabase<Item>, rank: number): Promise<void> {
+    const [types, conflict] = [await typesIn(items), await conflictIn(items)];
+    const side = conflict?.sides[rank];
+    if (!side) return;
+    try {
+      await items.settle(conflict, { keep: side.rev });
+    } catch (error) {
+      // A choice fails if it would drop a write that the person has just made.
+      if (error instanceof ConflictError) return;
+      throw error;
+    }
+    const kept = side.document._attachments!.photo!.content_type;
+    for (const type of types) if (type !== kept) this.unreplaced.delete(type);
+    this.chosen.add(kept);
+  }
 }
 
-const kind = fc.constantFrom('type', 'type', 'content', 'note', 'count', 'settle', 'sync', 'sync', 'sync', 'compact');
+const kind = fc.constantFrom('milk', 'milk', 'rice', 'note', 'count', 'settle', 'sync', 'sync', 'sync', 'compact');
 const steps = fc.array(fc.tuple(kind, fc.nat(2), fc.nat(1)), { maxLength: 14, size: 'max' });
 
-it.each([
+describe.each([
   ['merge', undefined],
   ['merge', keepsFiles],
   ['keep', undefined],
-])(
-  'under %s, the node and all devices keep each type that nobody has replaced, case %#',
-  async (resolver, validation) => {
+])('under %s, case %#', (resolver, validation) => {
+  it('the node and all devices keep each type that nobody has replaced', async () => {
     const property = fc.asyncProperty(steps, async (story) => {
       const { anna, ben, list, remote } = await listWithPhoto(validation, resolver === 'merge');
-      const database = world.node.databases.get(list.name);
-      const [unreplaced, chosen] = [new Set(['text/plain']), new Set<string>()];
-      for (const [step, [kind, who, wanted]] of story.entries()) {
+      const [database, model] = [world.node.databases.get(list.name), new WrittenTypes()];
+      for (const [step, [kind, who, rank]] of story.entries()) {
         // The third person writes through the client.
         const person = [anna, ben][who];
         const act = (work: (items: DeviceDatabase<Item>) => Promise<unknown>) =>
           person?.tab(noNetwork, work) ?? work(remote as never);
-        if (kind === 'compact') {
-          database.compact();
-          await expect.poll(async () => (await database.info()).compactRunning, soon).toBe(false);
-        } else if (kind === 'sync') await person?.sync();
-        else
-          await act(async (items) => {
-            if (kind === 'note' || kind === 'count') return items.patch('a', { set: { [kind]: step } as Item });
-            const types = await typesIn(items);
-            const rank = wanted % types.length;
-            if (kind === 'settle') {
-              const conflict = await conflictIn(items);
-              const side = conflict?.sides[wanted];
-              if (!side || !(await items.settle(conflict, { keep: side.rev }).catch(ignoreConflict))) return;
-              const kept = side.document._attachments!.photo!.content_type;
-              for (const type of types) if (type !== kept) unreplaced.delete(type);
-              return chosen.add(kept);
-            }
-            await attach(rank, `image/t${step}`, kind === 'type' ? 'milk' : 'rice')(items);
-            unreplaced.add(`image/t${step}`).delete(types[rank]!);
-          });
+        if (kind === 'compact') database.compact();
+        else if (kind === 'sync') await person?.sync();
+        else if (kind === 'settle') await act((items) => model.settle(items, rank));
+        else if (kind === 'milk' || kind === 'rice')
+          await act((items) => model.attach(items, rank, `image/t${step}`, kind));
+        else await act((items) => items.patch('a', { set: { [kind]: step } as Item }));
         await database.conflictsSettled();
+        await expect.poll(async () => (await database.info()).compactRunning, soon).toBe(false);
       }
       await list.sidesAfter(anna, ben);
       const shown = await typesIn(remote as never);
       expect(await anna.tab(noNetwork, typesIn)).toEqual(shown);
-      expect(shown).toEqual(expect.arrayContaining([...unreplaced]));
+      expect(shown).toEqual(expect.arrayContaining([...model.unreplaced]));
       // Without merges, a side keeps a type that somebody has replaced on another side.
-      if (resolver === 'merge') expect([...unreplaced, ...chosen]).toEqual(expect.arrayContaining(shown));
+      if (resolver === 'merge') expect([...model.unreplaced, ...model.chosen]).toEqual(expect.arrayContaining(shown));
     });
-    await fc.assert(property, { numRuns: sizeOfRun(8, 300) });
-  },
-  600_000,
-);
+    await fc.assert(property, { numRuns: sizeOfRun(15, 300) });
+  }, 600_000);
+});
