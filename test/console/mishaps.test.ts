@@ -221,6 +221,22 @@ test('a side that the person has not seen is not settled, and a deleted document
     .toContain(`","account":${longNumber},"title":"Breakfast"}`);
 });
 
+test('a conflict shows the corrected type of a file, and a merge by hand keeps it', async () => {
+  const menuOf = (type: string) => ({ _attachments: { menu: { content_type: type, data: btoa('soup') } } });
+  await addRevision(site, 'orders', 'menu', ['0'], menuOf('text/plain'));
+  await addRevision(site, 'orders', 'menu', ['b', '0'], { guests: 6, ...menuOf('text/plain') });
+  await addRevision(site, 'orders', 'menu', ['a', '0'], menuOf('text/csv'));
+  const { page, press, see } = await open('conflicts?db=orders&id=menu');
+  await see('Keep side 2');
+  expect(await page.getByRole('region', { name: 'Side 2' }).locator('ins').innerText()).toContain('csv');
+  await press('Merge by hand');
+  await press('Resolve with this text');
+  await see('Resolved.');
+  await expect
+    .poll(async () => JSON.parse(await site.call('GET', '/orders/menu')))
+    .toMatchObject({ guests: 6, _attachments: { menu: { content_type: 'text/csv' } } });
+});
+
 test('a document of 5 MB is listed without its body, and keeps every value that was not edited', async () => {
   const rows = Array.from({ length: 5_000 }, (_, at) => ({ at, text: `가\n"${'word '.repeat(200)}` }));
   const fields = `"id":${longNumber},"part":0.10000000000000000001,"rows":${JSON.stringify(rows)}}`;
