@@ -49,7 +49,10 @@ it.each([
     const conflict = (await conflictIn(items))!;
     const types = conflict.sides.map(({ document }) => document._attachments!.photo!.content_type);
     expect(types.toSorted()).toEqual(['image/jpeg', 'image/png']);
-    const difference = { field: '_attachments.photo', sides: types.map((value) => ({ value })) };
+    const difference = {
+      field: '_attachments.photo',
+      sides: types.map((type) => ({ value: expect.stringContaining(type) })),
+    };
     expect(conflict.differences).toMatchObject([difference]);
     const { document, rev } = conflict.sides[1]!;
     await items.settle(conflict, how === 'keep' ? { keep: rev } : { merged: document });

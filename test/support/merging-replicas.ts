@@ -109,7 +109,10 @@ export class MergingTestReplica implements DocumentHistoryReader {
     const idempotencyKey =
       request?.key ??
       (this.rules && this.#name) ??
-      contentTypesKeyOf(content.attachments, this.contentOf(parents[0]!)?.attachments);
+      contentTypesKeyOf(
+        content.attachments,
+        parents.map((parent) => this.contentOf(parent)?.attachments ?? []),
+      );
     const edit = { parents, deleted, body: content.body, attachmentDigests, idempotencyKey };
     const revision = deriveRevisionId(edit, revisionDigestUnderRules(digest, this.rules));
     const { live } = this;

@@ -60,7 +60,9 @@ describe.each([
       const sides = await agreedSides(world);
       expect(sides.map(typeOf).sort()).toEqual(['image/jpeg', 'image/png']);
       const { attachments } = await askAt(world, 2, 'GET /photos/cat?explain_conflicts=true');
-      expect(attachments).toMatchObject([{ name: 'photo', sides: sides.map((side) => ({ value: typeOf(side) })) }]);
+      expect(attachments).toMatchObject([
+        { name: 'photo', sides: sides.map((side) => ({ value: expect.stringContaining(typeOf(side)) })) },
+      ]);
 
       const merged = { _attachments: sides[1]!._attachments };
       await askAt(world, 2, 'POST /photos/_conflicts/cat', { merged, sides: sides.map(({ _rev }) => _rev) });

@@ -21,24 +21,27 @@ export function attachmentValuesOf(attachments: readonly Attachment[] = []): Rec
 
 /**
  * The key for the id of a revision, which by itself covers only the contents of attachments. Without it, two replicas could give
- * one id to different types, and would never exchange them. Undefined when each value is that of the parent.
+ * one id to different types, and would never exchange them. Undefined when all parents have each of the values.
  */
-export function contentTypesKeyOf(attachments: readonly Attachment[], ofParent?: readonly Attachment[]) {
-  if (attachments.length === 0) return undefined;
-  const before = attachmentValuesOf(ofParent);
-  if (attachments.every((each) => before[each.name] === attachmentValueOf(each))) return undefined;
+export function contentTypesKeyOf(attachments: readonly Attachment[], parents: readonly (readonly Attachment[])[]) {
+  const hasAll = (ofParent: readonly Attachment[]) => {
+    const keys = new Set(ofParent.map(attachmentKeyOf));
+    return attachments.every((each) => keys.has(attachmentKeyOf(each)));
+  };
+  if (attachments.length === 0 || (parents.length > 0 && parents.every(hasAll))) return undefined;
   const sorted = attachments.toSorted((a, b) => (a.name < b.name ? -1 : 1));
   // No key of a client has a tab.
   return `\t${JSON.stringify(sorted.map(({ contentType }) => contentType))}`;
 }
 
-/** What a person sees of attachments in the differences of a conflict: the digest, or the type where all sides have the same content. */
+/** What a person sees of attachments in the differences of a conflict: the digest, and the type where sides differ in that alone. */
 export function createAttachmentDescriber(sides: readonly (readonly AttachmentStub[] | undefined)[]) {
-  const holders = new Map<string, number>();
-  for (const { blob, name } of sides.flatMap((stubs) => stubs ?? []))
-    holders.set(blob + name, (holders.get(blob + name) ?? 0) + 1);
-  const describe = ({ blob, contentType, digest, name }: AttachmentStub) =>
-    holders.get(blob + name) === sides.length ? contentType : digest;
-  return (stubs: readonly AttachmentStub[] = []) =>
-    Object.fromEntries(stubs.map((each) => [each.name, describe(each)]));
+  const stubs = sides.flatMap((each) => each ?? []);
+  const types = new Map(stubs.map(({ blob, contentType, name }) => [blob + name, contentType]));
+  const disputed = new Set(
+    stubs.flatMap(({ blob, contentType, name }) => (types.get(blob + name) === contentType ? [] : name)),
+  );
+  const describe = ({ contentType, digest, name }: AttachmentStub) =>
+    disputed.has(name) ? `${digest} ${contentType}` : digest;
+  return (own: readonly AttachmentStub[] = []) => Object.fromEntries(own.map((each) => [each.name, describe(each)]));
 }

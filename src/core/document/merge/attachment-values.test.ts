@@ -64,9 +64,6 @@ it('gives sides without field versions different ids when they take different ty
   expect(new Set([...idsAfter('png'), ...idsAfter('jpeg')]).size).toBe(4);
 });
 
-/** The outline that 0.6.0 leaves of the photo. It has only the hash of the content. */
-const outlineOfRelease = { _attachments: { photo: '60698afeec' } };
-
 /** A node whose first revision is compacted. */
 function compactedNode(next: JsonObject, isOfEarlierRelease: boolean) {
   const node = new MergingTestReplica();
@@ -75,11 +72,20 @@ function compactedNode(next: JsonObject, isOfEarlierRelease: boolean) {
   node.put(next);
   const { fieldVersionsOf } = node.compact();
   const asStored = (revision: RevisionId) =>
-    revision === parent && isOfEarlierRelease
-      ? JSON.stringify({ ...JSON.parse(fieldVersionsOf(parent)!), outline: outlineOfRelease })
-      : fieldVersionsOf(revision);
+    isOfEarlierRelease ? fieldVersionsOf(revision)?.replace(/,"outlinedTypes":\[.*?\]/, '') : fieldVersionsOf(revision);
   return { device, parent, pouchDb, node: Object.assign(node, { fieldVersionsOf: asStored }) };
 }
+
+it('stores the outline that 0.6.0 makes and reads', () => {
+  const { node, parent } = compactedNode({}, false);
+  expect(JSON.parse(node.fieldVersionsOf(parent)!).outline).toEqual({ _attachments: { photo: '60698afeec' } });
+});
+
+it('shows a validation function a change of the content, although a leaf has the new content too', () => {
+  const { device, node, parent } = compactedNode(photoOf('soy;png'), false);
+  const review = reviewOf(device.change(photoOf('soy;first')), parent, node);
+  expect(review).toMatchObject({ base: { attachments: [{ length: 0 }] } });
+});
 
 describe.each([false, true])('after a compaction (by 0.6.0: %s)', (isOfEarlierRelease) => {
   it("takes PouchDB's unchanged file for no write", () => {
@@ -98,7 +104,8 @@ describe.each([false, true])('after a compaction (by 0.6.0: %s)', (isOfEarlierRe
     ['first', 'milk;first', 'first'],
     ['first', 'soy;first', 'first'],
     ['png', 'milk;first', isOfEarlierRelease ? 'png' : 'first'],
-    ['png', 'soy;first', isOfEarlierRelease ? 'png' : 'png?'],
+    ['png', 'soy;first', isOfEarlierRelease ? 'png' : 'first'],
+    ['png', 'soy;gif', isOfEarlierRelease ? 'png' : 'png?'],
   ])(
     'shows a validation function the content of the parent of an edit with %s, beside %s',
     (type, atNode, contentType) => {

@@ -91,7 +91,7 @@ export function createMergeRevision(
   });
   const attachmentDigests = attachments.map(({ name, blob }) => [name, blob] as const);
   // A node derives the id of a device's merge to check its parents, and does so without types.
-  const types = parents.length === 1 ? contentTypesKeyOf(attachments, treeParent.attachments) : undefined;
+  const types = parents.length === 1 ? contentTypesKeyOf(attachments, [treeParent.attachments]) : undefined;
   const idempotencyKey = types ? (key ?? '') + types : key;
   const revision = deriveRevisionId({ parents, deleted, body, attachmentDigests, idempotencyKey }, digest);
   return { kind: 'merged', revision: { revision, parents, deleted, body, attachments, stamp } };

@@ -54,6 +54,8 @@ export interface FieldVersions extends FieldVersionVector {
   readonly dropped?: FieldVersionVector | undefined;
   /** Stands in for the content after a compaction; see outlines.ts. */
   readonly outline?: JsonObject | undefined;
+  /** The hashes of the content types of the outline's attachments, in their order. */
+  readonly outlinedTypes?: readonly string[] | undefined;
   /** See write-times.ts. Exactly the field versions that were recorded under `fields` have this. */
   readonly times?: Readonly<Record<FieldWriteId, number>> | undefined;
   /** Only of a device's edit: a hash of the `fields` that it knew (ruled-revisions.ts). */

@@ -17,7 +17,7 @@ import {
   type VersionedField,
   versionedSubfieldOf,
 } from './field-versions.ts';
-import { outlineOfAttachment, outlineOfValue, withoutHashOfType } from './outlines.ts';
+import { outlineOfValue, readOutline, splitOutlinedAttachment } from './outlines.ts';
 import { valueWithoutNewEdits } from './pushed-tallies.ts';
 import { counterValueOf, isCounterTally } from './tallies.ts';
 import { type DocumentHistoryReader, readStoredFieldVersions } from './traced-field-versions.ts';
@@ -35,14 +35,11 @@ export function contentOfOutline(
     outline: unknown,
     vector: FieldVersionVector | undefined,
     known: readonly VersionedField[],
-    isOfAttachments = false,
   ): unknown => {
     if (isJsonObject(outline)) {
       const fields = Object.entries(outline).map(([name, inner]) => {
         const values = known.map((each) => versionedSubfieldOf(each, name));
-        const member = ownFieldIfJsonObject(vector?.members, name) as FieldVersionVector;
-        const isFile = isOfAttachments || (known === contents && name === '_attachments');
-        return [name, rebuild(inner, member, values, isFile)];
+        return [name, rebuild(inner, ownFieldIfJsonObject(vector?.members, name) as FieldVersionVector, values)];
       });
       return Object.fromEntries(fields);
     }
@@ -57,9 +54,7 @@ export function contentOfOutline(
       commonItemsOf(edited, present[0]),
     ].filter((value) => value !== undefined);
     const differs = (value: unknown) => fieldValueComparisonKey(value) !== fieldValueComparisonKey(edited);
-    const proven = isOfAttachments
-      ? attachmentsOfOutline(String(outline), candidates.map(String), history.digest)
-      : candidates.filter((value) => outlineOfValue(value, history.digest) === outline);
+    const proven = candidates.filter((value) => outlineOfValue(value, history.digest) === outline);
     return [
       ...proven,
       ...present.filter((value) => value !== undefined && differs(value)),
@@ -67,15 +62,27 @@ export function contentOfOutline(
     ][0];
   };
   const stored = readStoredFieldVersions(history, revision);
-  const rebuilt = rebuild(stored?.outline ?? {}, stored, contents) as JsonObject;
-  const stubs = contents.flatMap(({ attachments }) => attachments);
-  return contentOfFields(rebuilt, stubs);
+  const { _attachments = {}, ...fields } = readOutline(stored) ?? {};
+  const { body } = contentOfFields(rebuild(fields, stored, contents) as JsonObject, []);
+  const known = contents.map(({ attachments }) => new Map(attachments.map((stub) => [stub.name, stub])));
+  const attachments = Object.entries(_attachments as JsonObject).map(([name, file]) => {
+    const stubs = known.map((byName) => byName.get(name));
+    return rebuildAttachment(file, stubs, history.digest) ?? { ...lostAttachment, name };
+  });
+  return { attachments, body };
 }
 
-/** Those that equal the outline come first. Where only the content is still there, a made-up type shows the change. */
-function attachmentsOfOutline(outline: string, values: readonly string[], digest: DigestFunction): string[] {
-  const beginningWith = (start: string) => values.filter((each) => outlineOfAttachment(each, digest).startsWith(start));
-  return [...beginningWith(outline), ...beginningWith(withoutHashOfType(outline)).map((each) => `${each}?`)];
+/** @param known the attachment in the edit, and then in the live leaves */
+function rebuildAttachment(outline: unknown, known: readonly (AttachmentStub | undefined)[], digest: DigestFunction) {
+  const { content, type } = splitOutlinedAttachment(outline);
+  const stubs = known.filter((stub) => stub !== undefined);
+  const found =
+    stubs.find(({ blob }) => outlineOfValue(blob, digest) === content) ??
+    stubs.find(({ blob }) => blob !== known[0]?.blob);
+  if (found === undefined || type === '') return found;
+  // A type that nobody has any more was changed by the edit, and a made-up one shows that.
+  const proven = stubs.find(({ contentType }) => outlineOfValue(contentType, digest) === type);
+  return { ...found, contentType: proven?.contentType ?? `${found.contentType}?` };
 }
 
 /** Undoes `mergeableFieldsOf` for a validation function. An attachment whose content is not among `stubs` becomes an empty one. */

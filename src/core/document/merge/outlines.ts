@@ -2,14 +2,15 @@
  * The outline of a content has a short hash in place of each value. A compaction leaves it, so that a late edit can still be compared
  * with its parent (traced-field-versions.ts, outlined-content.ts).
  *
- * An attachment has the hash of its content, and behind it that of its type. Releases up to 0.6.0 have stored only the first.
+ * An attachment has the hash of its content, and behind it that of its type. The two are stored apart, because releases up to 0.6.0
+ * write and expect only the first.
  */
 
 import { parseAttachmentValue } from '../attachment-values.ts';
 import type { DigestFunction } from '../graph/revision.ts';
 import { isJsonObject, type JsonObject } from '../json/json-values.ts';
 import { fieldValueComparisonKey } from './field-merge.ts';
-import { digestOfString } from './field-versions.ts';
+import { digestOfString, type FieldVersions } from './field-versions.ts';
 
 interface ContentOrOutline {
   readonly value: JsonObject;
@@ -18,21 +19,32 @@ interface ContentOrOutline {
 
 const hashLength = 10;
 
-export function outlineOf({ _attachments, ...fields }: JsonObject, digest: DigestFunction): JsonObject {
-  const files = mapValues(_attachments, (value) => outlineOfAttachment(String(value), digest));
-  return { ...mapValues(fields, (value) => outlineOfValue(value, digest)), _attachments: files };
+export function storedOutlineOf(
+  value: JsonObject,
+  digest: DigestFunction,
+): Pick<FieldVersions, 'outline' | 'outlinedTypes'> {
+  const outline = outlineOf(value, digest);
+  const types = Object.values(outline._attachments as JsonObject).map((file) => splitOutlinedAttachment(file).type);
+  return { outline: withoutTypes(outline), outlinedTypes: types.length > 0 ? types : undefined };
+}
+
+export function readOutline({ outline, outlinedTypes }: Partial<FieldVersions> = {}): JsonObject | undefined {
+  if (!isJsonObject(outline)) return undefined;
+  return {
+    ...outline,
+    _attachments: mapValues(outline._attachments, (file, at) => `${file}${outlinedTypes?.[at] ?? ''}`),
+  };
+}
+
+/** The type is empty in the outline of an earlier release. */
+export function splitOutlinedAttachment(file: unknown): { readonly content: string; readonly type: string } {
+  return { content: String(file).slice(0, hashLength), type: String(file).slice(hashLength) };
 }
 
 export function outlineOfValue(value: unknown, digest: DigestFunction): JsonObject | string {
-  return isJsonObject(value) ? mapValues(value, (inner) => outlineOfValue(inner, digest)) : hashOf(value, digest);
+  if (isJsonObject(value)) return mapValues(value, (inner) => outlineOfValue(inner, digest));
+  return digestOfString(fieldValueComparisonKey(value), digest).slice(0, hashLength);
 }
-
-export function outlineOfAttachment(value: string, digest: DigestFunction): string {
-  const { blob, contentType } = parseAttachmentValue(value);
-  return hashOf(blob, digest) + hashOf(contentType, digest);
-}
-
-export const withoutHashOfType = (outlinedAttachment: unknown) => String(outlinedAttachment).slice(0, hashLength);
 
 /** All become outlines if one of them is an outline, and all go without the types of attachments if one does. */
 export function withComparableValues<Of extends ContentOrOutline>(
@@ -42,17 +54,22 @@ export function withComparableValues<Of extends ContentOrOutline>(
   if (!revisions.some(({ isOutline }) => isOutline)) return revisions;
   const all = revisions.map((each) => (each.isOutline ? each : { ...each, value: outlineOf(each.value, digest) }));
   const files = all.flatMap(({ value }) => Object.values(value._attachments ?? {}));
-  if (files.every((file) => file !== withoutHashOfType(file))) return all;
-  return all.map(({ value, ...each }) => ({
-    ...(each as Of),
-    value: { ...value, _attachments: mapValues(value._attachments, withoutHashOfType) },
-  }));
+  const haveTypes = files.every((file) => splitOutlinedAttachment(file).type !== '');
+  return haveTypes ? all : all.map((each) => ({ ...each, value: withoutTypes(each.value) }));
 }
 
-function hashOf(value: unknown, digest: DigestFunction): string {
-  return digestOfString(fieldValueComparisonKey(value), digest).slice(0, hashLength);
+function outlineOf({ _attachments, ...fields }: JsonObject, digest: DigestFunction): JsonObject {
+  const files = mapValues(_attachments, (value) => {
+    const { blob, contentType } = parseAttachmentValue(String(value));
+    return `${outlineOfValue(blob, digest)}${outlineOfValue(contentType, digest)}`;
+  });
+  return { ...mapValues(fields, (value) => outlineOfValue(value, digest)), _attachments: files };
 }
 
-function mapValues(object: unknown, map: (value: unknown) => unknown): JsonObject {
-  return Object.fromEntries(Object.entries(object ?? {}).map(([name, value]) => [name, map(value)]));
+function withoutTypes(outline: JsonObject): JsonObject {
+  return { ...outline, _attachments: mapValues(outline._attachments, (file) => splitOutlinedAttachment(file).content) };
+}
+
+function mapValues(object: unknown, map: (value: unknown, at: number) => unknown): JsonObject {
+  return Object.fromEntries(Object.entries(object ?? {}).map(([name, value], at) => [name, map(value, at)]));
 }

@@ -20,7 +20,7 @@ import {
   type FieldVersionVector,
   writeIdOfRevision,
 } from './field-versions.ts';
-import { outlineOf, withComparableValues } from './outlines.ts';
+import { storedOutlineOf, withComparableValues } from './outlines.ts';
 import { ruledForeignRevision, ruledLocalEdit, ruledOutdatedEdit, withStoredTallies } from './ruled-revisions.ts';
 import { isCounterTally } from './tallies.ts';
 import {
@@ -139,8 +139,8 @@ export function fieldVersionsAfterCompaction(history: DocumentHistoryReader, rev
   if (own === undefined) return undefined;
   const stored = { ...own, vector: readStoredFieldVersions(history, revision) ?? own.vector };
   const fieldVersions = (history.rules ? withStoredTallies(history, revision, stored) : stored).vector;
-  const outline = outlineOf(own.value, history.digest);
-  return encodeFieldVersions({ ...withoutPast(fieldVersions), counts: undefined, outline });
+  const outlined = storedOutlineOf(own.value, history.digest);
+  return encodeFieldVersions({ ...withoutPast(fieldVersions), counts: undefined, ...outlined });
 }
 
 function withoutPast<Of extends FieldVersionVector>(vector: Of): Of {

@@ -9,7 +9,7 @@
 
 import { type DigestFunction, generationOf, type RevisionId } from '../graph/revision.ts';
 import { findRevisionGraphNode, type RevisionGraph, revisionGraphNodeOf } from '../graph/revision-graph.ts';
-import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
+import { type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import {
   computeEditFieldVersions,
   type FieldWriteIdAllocator,
@@ -27,7 +27,7 @@ import {
   type RevisionBodyAndAttachments,
   type VersionedField,
 } from './field-versions.ts';
-import { withComparableValues } from './outlines.ts';
+import { readOutline, withComparableValues } from './outlines.ts';
 
 /** What a replica has of a document. */
 export interface DocumentHistoryReader {
@@ -88,8 +88,8 @@ export function withInitialFieldVersions(
   const content = contentOf(revision);
   const isDeleted = findRevisionGraphNode(graph, revision)?.deleted;
   const fields = isDeleted ? noFields : content && mergeableFieldsOf(content);
-  const value = fields ?? readStoredFieldVersions(history, revision)?.outline;
-  if (!isJsonObject(value)) return undefined;
+  const value = fields ?? readOutline(readStoredFieldVersions(history, revision));
+  if (value === undefined) return undefined;
   const descendsFrom = createAncestorWritePredicate(graph, revision, digest);
   return { value, descendsFrom, isOutline: !fields, vector: initialFieldVersions(revision, digest) };
 }

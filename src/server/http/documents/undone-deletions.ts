@@ -25,8 +25,9 @@ export async function storeAttachmentsOfEdit(
   await database.readable(incoming.id);
   const former = formerAttachmentsOf(database, incoming.id);
   return attachments.map((each) => {
-    // A device names a content by its SHA-256 until a node has shown it.
-    const stub = each.kind === 'keep' && former.get(`${each.digest} ${each.name}`);
+    if (each.kind !== 'keep') return each;
+    const equal = former.get(`${each.digest} ${each.name}`);
+    const stub = equal?.find(({ contentType }) => contentType === each.statedType) ?? equal?.[0];
     return stub ? copyAttachmentReference(stub) : each;
   });
 }
@@ -41,17 +42,19 @@ function mayUndo(exchange: HttpExchange, database: Database, { id, parsed: { rev
   });
 }
 
-/** By digest and name. */
-function formerAttachmentsOf(database: Database, id: string): ReadonlyMap<string, AttachmentStub> {
+/** By digest and name, the latest first. */
+function formerAttachmentsOf(database: Database, id: string): ReadonlyMap<string, readonly AttachmentStub[]> {
   return database.preview((batch) => {
     const head = batch.head(id);
     const stored = head?.graph.nodes.filter((node) => node.stored && !node.deleted) ?? [];
     const stubs = stored
       .slice(0, searchedRevisionsMax)
-      .reverse()
       .flatMap(({ revision }) => readRevisionBodyInBatch(batch, head!, revision)?.attachments ?? []);
-    const entriesOf = (stub: AttachmentStub) =>
-      [stub.digest, `sha256-${stub.blob}`].map((digest) => [`${digest} ${stub.name}`, stub] as const);
-    return new Map(stubs.flatMap(entriesOf));
+    const found = new Map<string, AttachmentStub[]>();
+    // A device names a content by its SHA-256 until a node has shown it.
+    for (const stub of stubs)
+      for (const key of [`${stub.digest} ${stub.name}`, `sha256-${stub.blob} ${stub.name}`])
+        found.set(key, [...(found.get(key) ?? []), stub]);
+    return found;
   });
 }

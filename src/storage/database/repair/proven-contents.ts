@@ -13,7 +13,7 @@ export function isProvenById(
   digest: DigestFunction,
 ): boolean {
   const attachmentDigests = attachments.map(({ blob, name }) => [name, blob] as const);
-  return [...new Set([undefined, contentTypesKeyOf(attachments)])].some((idempotencyKey) =>
+  return [...new Set([undefined, contentTypesKeyOf(attachments, [])])].some((idempotencyKey) =>
     matchesDerivedId(revision, deriveRevisionId({ parents, deleted, body, attachmentDigests, idempotencyKey }, digest)),
   );
 }

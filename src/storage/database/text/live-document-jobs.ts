@@ -19,6 +19,7 @@ import {
   type Snapshot,
   snapshot,
 } from 'yjs';
+import { attachmentValuesOf } from '../../../core/document/attachment-values.ts';
 import { findCommonAncestorRevision } from '../../../core/document/graph/ancestors.ts';
 import { decodeRevisionGraph } from '../../../core/document/graph/graph-codec.ts';
 import { generationOf, type RevisionId } from '../../../core/document/graph/revision.ts';
@@ -406,7 +407,7 @@ export function buildBodyWithEditorText({
 }: Readonly<{ sides: readonly RevisionBodyRecord[]; text: JsonObject }>) {
   const bodies = sides.map(({ body }) => parseBody(body));
   const besideText = ({ attachments }: RevisionBodyRecord, at: number) =>
-    canonicalStoredJson([omitTextFields(bodies[at]!), attachments.map(({ blob, name }) => [name, blob])]);
+    canonicalStoredJson([omitTextFields(bodies[at]!), attachmentValuesOf(attachments)]);
   return {
     body: new TextEncoder().encode(canonicalStoredJson({ ...bodies[0], ...text })),
     areMergeable: sides.length > 1 && new Set(sides.map(besideText)).size === 1,

@@ -652,10 +652,10 @@ export function createAncestorAttachmentFinder(
         const { isOfAncestor, stub } = candidates[tried]!;
         if (digest !== undefined && stub.digest !== digest && !(stub.revpos === revpos && isOfAncestor)) continue;
         // A merge may have taken the same content with another type from another side.
-        if (statedType !== undefined && statedType !== stub.contentType)
-          return { ...stub, contentType: statedType, revpos: path.start };
+        const contentType = statedType ?? stub.contentType;
         // A replicator leaves out a content that is older than a revision which its target has, even if that is a tombstone.
-        return revpos === undefined && head.deleted ? { ...stub, revpos: path.start } : stub;
+        const isNew = revpos === undefined && (head.deleted || contentType !== stub.contentType);
+        return { ...stub, contentType, revpos: isNew ? path.start : stub.revpos };
       }
       const next = unread.next();
       if (next.done === true) return undefined;

@@ -83,6 +83,7 @@ export function buildRevisionFromEdit(
   const parents = base === undefined ? [] : [base, ...others];
   const body = edit.deleted ? edit.body : bodyWithTextState(batch, based, before, settings);
   if (body instanceof TercetError) return { kind: 'failed', error: body };
+  const stubsOf = (parent: RevisionId) => readRevisionBodyInBatch(batch, head!, parent)?.attachments ?? [];
   const content = {
     // The repetition of a deletion finds no sides any more, and must still find its revision.
     parents: edit.deleted && edit.idempotencyKey !== undefined ? parents.slice(0, 1) : parents,
@@ -92,7 +93,7 @@ export function buildRevisionFromEdit(
     idempotencyKey:
       keyOfEdit(batch, edit, settings) ??
       keyUnderFieldRules(batch, parents) ??
-      contentTypesKeyOf(stubs, before?.attachments),
+      (stubs.length > 0 ? contentTypesKeyOf(stubs, parents.map(stubsOf)) : undefined),
   };
   const digest = edit.patch === undefined ? settings.digest : digestWithPatchTag(settings.digest, edit.idempotencyKey!);
   const revision = deriveRevisionId(content, revisionDigestUnderRules(digest, batch.fieldRules));
