@@ -45,6 +45,7 @@ it.each([
   await anna.tab(noNetwork, attach(0, 'image/png'));
   await ben.tab(noNetwork, attach(0, 'image/jpeg'));
   expect(await list.sidesAfter(anna, ben)).toHaveLength(2);
+  const ofClient = await conflictIn(remote as never);
   const chosen = await ben.tab(noNetwork, async (items) => {
     const conflict = (await conflictIn(items))!;
     const types = conflict.sides.map(({ document }) => document._attachments!.photo!.content_type);
@@ -54,6 +55,7 @@ it.each([
       sides: types.map((type) => ({ value: expect.stringContaining(type) })),
     };
     expect(conflict.differences).toMatchObject([difference]);
+    expect(conflict.differences).toEqual(ofClient?.differences);
     const { document, rev } = conflict.sides[1]!;
     await items.settle(conflict, how === 'keep' ? { keep: rev } : { merged: document });
     return photoOf(types[1]!);

@@ -233,3 +233,23 @@ describe('three nodes and offline devices', () => {
     }
   });
 });
+
+test("PouchDB fetches the winner's bytes for a losing side, and gets the right ones when a node keeps that side", async () => {
+  const [phone, server] = [local(), remote(node, 'files')];
+  const { rev } = await server.put({ _id: 'a' });
+  await phone.replicate.from(server);
+  const sideWith = (text: string) => ({
+    _id: 'a',
+    _rev: `2-${text}`,
+    _revisions: { start: 2, ids: [text, rev.slice(2)] },
+    _attachments: { file: { content_type: 'text/plain', data: btoa(text) } },
+  });
+  await server.bulkDocs([sideWith('loser'), sideWith('winner')], { new_edits: false });
+  await phone.replicate.from(server);
+  expect(String(await phone.getAttachment('a', 'file', { rev: '2-loser' }))).toBe('winner');
+
+  const choice = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"keep":"2-loser"}' };
+  expect((await fetch(`${node.url}/files/_conflicts/a`, choice)).status).toBe(201);
+  await phone.replicate.from(server);
+  expect(String(await phone.getAttachment('a', 'file'))).toBe('loser');
+});

@@ -66,7 +66,7 @@ declare module 'pouchdb' {
       options: object,
     ): Feed & Promise<{ results: readonly { id: string; deleted?: boolean }[]; last_seq: string | number }>;
     putAttachment(id: string, name: string, revision: string, data: Buffer, type: string): Promise<Written>;
-    getAttachment(id: string, name: string): Promise<Buffer>;
+    getAttachment(id: string, name: string, options?: { rev: string }): Promise<Buffer>;
     removeAttachment(id: string, name: string, revision: string): Promise<Written>;
     revsDiff(request: object): Promise<Record<string, { missing: readonly string[] }>>;
     info(): Promise<{ doc_count: number; update_seq: string | number; db_name: string }>;

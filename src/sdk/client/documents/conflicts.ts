@@ -1,5 +1,6 @@
 /** Fetches a database's open conflicts and their revisions from a node, for the client library's `conflicts()`. */
 
+import { formatFieldPath } from '../../../core/document/json/field-paths.ts';
 import { undefinedIfNotFound } from '../client-errors.ts';
 import { checkCallOptions } from '../input/options.ts';
 import { documentUrlPath } from '../requests/url-paths.ts';
@@ -7,7 +8,11 @@ import type { Call, Conflict, Doc, Side } from '../types/client-types.ts';
 import type { DatabaseNameAndCallExecutor } from './document-lists.ts';
 import type { SideReads } from './removal.ts';
 
-interface Explanation extends Pick<Conflict<unknown>, 'differences'> {
+type Difference = Conflict<unknown>['differences'][number];
+
+interface Explanation {
+  readonly differences: readonly Difference[];
+  readonly attachments?: readonly (Omit<Difference, 'field'> & { readonly name: string })[];
   readonly in_conflict: boolean;
   readonly merge_refused?: string;
   readonly ancestor?: { readonly rev: string };
@@ -59,6 +64,11 @@ async function readConflict<Body>(
     sides.push({ ...explanation.sides[sides.length], rev, document });
   }
   const ancestor = explanation.ancestor && (await read({ rev: explanation.ancestor.rev }));
-  const { differences, merge_refused: mergeRefused } = explanation;
+  const { attachments = [], merge_refused: mergeRefused } = explanation;
+  const files = attachments.map(({ name, ...values }) => ({
+    field: formatFieldPath(['_attachments', name]),
+    ...values,
+  }));
+  const differences = [...explanation.differences, ...files];
   return { id, sides, ancestor, differences, ...(mergeRefused !== undefined && { mergeRefused }) };
 }
