@@ -274,3 +274,30 @@ it('a device of 0.5.0 that merges three sides of a renamed field keeps each valu
   }
   knownDefect(() => expect(titles.size).toBe(3));
 });
+
+it.for(['0.5.0', '0.6.0'])(
+  'devices of %s come to rest when a conflict meets a corrected type',
+  async (version, context) => {
+    const open = await openDeviceOf(version, context);
+    const { name, remote } = await world.board({ strategy: 'multi-leader', resolver: 'merge' }, {});
+    const attach = async (type: string) =>
+      remote.attach((await remote.get('a'))!, 'photo', new Blob(['milk'], { type }));
+    await attach('text/plain');
+    const [anna, ben] = [await world.person(name, { open }), await world.person(name, { open })];
+    await ben.edit(() => ({ title: 'Ben' }));
+    await attach('image/png');
+    await anna.sync();
+    await anna.edit(() => ({ title: 'Anna' }));
+    const sidesAfterRound = async () => {
+      for (const person of [anna, ben]) expect(await person.sync()).toEqual([]);
+      await world.node.databases.get(name).conflictsSettled();
+      const { _conflicts = [], _rev } = (await remote.get('a', { conflicts: true }))!;
+      return Promise.all([_rev, ..._conflicts].map((rev) => remote.get('a', { rev })));
+    };
+    await sidesAfterRound();
+    const sides = await sidesAfterRound();
+    const corrected = { _attachments: { photo: { content_type: 'image/png' } } };
+    expect(sides).toMatchObject([corrected, corrected]);
+    expect(await sidesAfterRound()).toEqual(sides);
+  },
+);

@@ -1,8 +1,9 @@
 /** Replicas of one document for the tests of the rule `merge`. They store, copy and compact as nodes do. */
 
-import { contentTypesKeyOf } from '../../src/core/document/attachment-values.ts';
+import { attachmentKeyOf, contentTypesKeyOf } from '../../src/core/document/attachment-values.ts';
+import type { AttachmentStub } from '../../src/core/document/document.ts';
 import { flagRevisionBodiesCompacted, stemRevisionGraph } from '../../src/core/document/graph/graph-trimming.ts';
-import { deriveRevisionId, type RevisionId } from '../../src/core/document/graph/revision.ts';
+import { deriveRevisionId, generationOf, type RevisionId } from '../../src/core/document/graph/revision.ts';
 import {
   addRevision,
   emptyRevisionGraph,
@@ -38,10 +39,15 @@ import { sha256Digest128 as digest } from '../../src/core/runtime/digest.ts';
 const usualType = 'text/plain';
 
 /** `_attachments` names the content of each attachment, and may give its type after a semicolon. */
-function contentOf({ _attachments = {}, ...fields }: JsonObject): RevisionBodyAndAttachments {
+function contentOf(
+  { _attachments = {}, ...fields }: JsonObject,
+  revpos = 1,
+  inherited: readonly AttachmentStub[] = [],
+): RevisionBodyAndAttachments {
   const attachments = Object.entries(_attachments as Record<string, string>).map(([name, file]) => {
     const [blob = '', contentType = usualType] = file.split(';');
-    return { name, blob, contentType, length: 1, digest: 'md5-x', revpos: 1 };
+    const stub = { name, blob, contentType, length: 1, digest: 'md5-x', revpos };
+    return inherited.find((each) => attachmentKeyOf(each) === attachmentKeyOf(stub)) ?? stub;
   });
   return { attachments, body: new TextEncoder().encode(canonicalJson(fields, 100)) };
 }
@@ -104,7 +110,9 @@ export class MergingTestReplica implements DocumentHistoryReader {
     parents: readonly RevisionId[] = this.graph.leaves.slice(0, 1).map((leaf) => leaf.revision),
     request?: KeyedRequest,
   ): RevisionId {
-    const [content, deleted] = [contentOf(document ?? {}), document === undefined];
+    const revpos = parents[0] ? generationOf(parents[0]) + 1 : 1;
+    const inherited = parents[0] && this.contentOf(parents[0])?.attachments;
+    const [content, deleted] = [contentOf(document ?? {}, revpos, inherited), document === undefined];
     const attachmentDigests = content.attachments.map(({ blob, name }) => [name, blob] as const);
     const idempotencyKey =
       request?.key ??

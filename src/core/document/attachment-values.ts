@@ -34,13 +34,18 @@ export function contentTypesKeyOf(attachments: readonly Attachment[], parents: r
   return `\t${JSON.stringify(sorted.map(({ contentType }) => contentType))}`;
 }
 
-/** What a person sees of attachments in the differences of a conflict: the digest, and the type where sides differ in that alone. */
-export function createAttachmentDescriber(sides: readonly (readonly AttachmentStub[] | undefined)[]) {
+type Sides = readonly (readonly AttachmentStub[] | undefined)[];
+
+/** The names under which the sides of a conflict have one content with different types. */
+export function findDisputedAttachments(sides: Sides): ReadonlySet<string> {
   const stubs = sides.flatMap((each) => each ?? []);
   const types = new Map(stubs.map(({ blob, contentType, name }) => [blob + name, contentType]));
-  const disputed = new Set(
-    stubs.flatMap(({ blob, contentType, name }) => (types.get(blob + name) === contentType ? [] : name)),
-  );
+  return new Set(stubs.flatMap(({ blob, contentType, name }) => (types.get(blob + name) === contentType ? [] : name)));
+}
+
+/** What a person sees of attachments in the differences of a conflict: the digest, and the type where that is disputed. */
+export function createAttachmentDescriber(sides: Sides) {
+  const disputed = findDisputedAttachments(sides);
   const describe = ({ contentType, digest, name }: AttachmentStub) =>
     disputed.has(name) ? `${digest} ${contentType}` : digest;
   return (own: readonly AttachmentStub[] = []) => Object.fromEntries(own.map((each) => [each.name, describe(each)]));

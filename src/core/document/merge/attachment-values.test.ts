@@ -94,10 +94,10 @@ describe.each([false, true])('after a compaction (by 0.6.0: %s)', (isOfEarlierRe
     expect(sides).toEqual([{ note: 1, ...photoOf('soy;first') }]);
   });
 
-  it("keeps PouchDB's correction, in a conflict if the outline cannot tell who has changed the type", () => {
+  it("keeps PouchDB's correction", () => {
     const { node, pouchDb } = compactedNode({ note: 1, ...photoOf('milk;first') }, isOfEarlierRelease);
     const { live } = node.pull(pouchDb.change(photoOf('milk;png'))).resolveConflicts();
-    expect(live.map((side) => typeOf(node, side)).sort()).toEqual(isOfEarlierRelease ? ['first', 'png'] : ['png']);
+    expect(live.map((side) => typeOf(node, side))).toEqual(['png']);
   });
 
   it.each([

@@ -75,6 +75,7 @@ import {
   readStoredFieldVersions,
   withInitialFieldVersions,
 } from './traced-field-versions.ts';
+import { withOneTypePerWrite } from './unrecorded-types.ts';
 import { hasContestedMoveOf, hasEditAgainstUpgrade } from './upgrade-writes.ts';
 import { joinWriteTimes, withWriteTimes } from './write-times.ts';
 import { supersededDefaultsAmong } from './yielding-roots.ts';
@@ -164,7 +165,10 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
       !descendsFromTextMerge(history.graph, chosen[at]!.revision);
     const plain = sides.map((side, at) => ({ ...side, vector: withRemovals[at]!.vector }));
     const isNewText = first && !history.isSynthetic && chosenBodies.every(hasOtherText);
-    const compared = isNewText ? withWriteOfMergedText(plain, String(first.text), history.digest) : plain;
+    const compared = withOneTypePerWrite(
+      isNewText ? withWriteOfMergedText(plain, String(first.text), history.digest) : plain,
+      chosen.map(({ attachments }) => attachments),
+    );
     const goals = goalsOf(sides, fields, { compared, dropped, history, takesFirstText });
     // A removal that the merge has added must be stored with it, or another replica would join the sides.
     if (!goals || (addsRemovals && !goals.every(({ recordsAllWrites }) => recordsAllWrites))) return { kind: 'kept' };
