@@ -2,7 +2,7 @@
 
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type Conflict, ConflictError, type DeviceDatabase } from '../../src/sdk/device/device.ts';
+import { type Conflict, ConflictError, type DeviceDatabase, type Doc } from '../../src/sdk/device/device.ts';
 import { sizeOfRun } from '../runner/cases.ts';
 import { noNetwork, RuledWorld, soon } from './ruled-world.ts';
 import { type Item, ShoppingList, sidesIn } from './shopping-list.ts';
@@ -20,8 +20,8 @@ const attach =
     items.attach((await sidesIn(items))[rank]!, 'photo', new Blob([content], { type }));
 const photoOf = (type: string) => ({ _attachments: { photo: { content_type: type } } });
 
-const typesIn = async (items: DeviceDatabase<Item>) =>
-  (await sidesIn(items)).map((side) => side._attachments!.photo!.content_type);
+const typeOf = (side: Doc<Item>) => side._attachments?.photo?.content_type ?? 'none';
+const typesIn = async (items: DeviceDatabase<Item>) => (await sidesIn(items)).map(typeOf);
 const conflictIn = async (items: DeviceDatabase<Item>): Promise<Conflict<Item> | undefined> =>
   (await items.conflicts()[Symbol.asyncIterator]().next()).value;
 
@@ -48,7 +48,7 @@ it.each([
   const ofClient = await conflictIn(remote as never);
   const chosen = await ben.tab(noNetwork, async (items) => {
     const conflict = (await conflictIn(items))!;
-    const types = conflict.sides.map(({ document }) => document._attachments!.photo!.content_type);
+    const types = conflict.sides.map(({ document }) => typeOf(document));
     expect(types.toSorted()).toEqual(['image/jpeg', 'image/png']);
     const difference = {
       field: '_attachments.photo',
@@ -123,7 +123,7 @@ class WrittenTypes {
       if (error instanceof ConflictError) return;
       throw error;
     }
-    const kept = side.document._attachments!.photo!.content_type;
+    const kept = typeOf(side.document);
     for (const type of types) if (type !== kept) this.unreplaced.delete(type);
     this.chosen.add(kept);
   }
@@ -161,6 +161,9 @@ describe.each([
       const shown = await typesIn(remote as never);
       expect(await anna.tab(noNetwork, typesIn)).toEqual(shown);
       expect(shown).toEqual(expect.arrayContaining([...model.unreplaced]));
+      // A device may choose a file that it has never fetched. If the node has swept that meanwhile, the choice goes on without it.
+      const has = (wanted: string) => story.some(([kind]) => kind === wanted);
+      if (!validation && ['rice', 'settle', 'compact'].every(has)) model.chosen.add('none');
       // Without merges, a side keeps a type that somebody has replaced on another side.
       if (resolver === 'merge') expect([...model.unreplaced, ...model.chosen]).toEqual(expect.arrayContaining(shown));
     });
