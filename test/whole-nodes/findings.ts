@@ -45,4 +45,8 @@ export const findings: Readonly<Record<string, string>> = {
     '439653441 write:2957+740 slow-node:1621+5584 compact:9007+2 edit-together:3042+1279 edit-fields:1029+1577 remove-sides:301+166 keep-points:7436+5 write:2561+1813 set-back:9969+5 edit-fields:5777+3 keep-writing:871+3 edit-fields:1784+384 write:8008+109 write:6335+1 compact:3163+493 share-bucket:6998+55 keep-points:7624+15 restart:140+2 edit-fields:3408+298 edit-fields:9201+5 query:5644+17 write:4210+3917 edit-fields:6254+274 edit-fields:4128+572',
   'the model misses a conflict that a backup has caught before its merge':
     '439653431 overwrite:7737+174 edit-fields:9694+33 sweep-bucket:4920+3876',
+  'the model misses that a rebuilt cluster forgets an old tombstone':
+    '160935654 device:7428+2904 rebuild:9559+113 shrink:8977+3867 pass-days:2963+6303 outstay:5731+15 delete:3466+478',
+  'the model asks only one node for a local document that a rebuild has put on another':
+    '160935685 slow-node:4166+755 erase-person:6075+1465 rebuild:9326+893',
 };

@@ -198,11 +198,16 @@ export class Documents {
     this.mayLose('the edit waits in quarantine', (write) => write.kind !== 'deletion' && mayContain(revision, write))();
   }
 
-  checkQuarantined({ _id, _rev }: Revision): void {
+  /** Whether leaderless replicas may have forgotten a deletion of the document. */
+  hasOldDeletion(_id: string): boolean {
     const horizonMs = this.#ledger.nowMs() - tombstoneHorizonMs;
     const mayBeForgotten = ({ beganAtMs, id, kind, outcome }: Write) =>
       id === _id && kind !== 'edit' && outcome !== 'refused' && beganAtMs < horizonMs;
-    if ([...this.#writes.values()].some(mayBeForgotten)) return;
+    return [...this.#writes.values()].some(mayBeForgotten);
+  }
+
+  checkQuarantined({ _id, _rev }: Revision): void {
+    if (this.hasOldDeletion(_id)) return;
     const detail = `${this.#name}/${_id} ${_rev} is in quarantine, although no deletion of it is old`;
     throw new BrokenPromise('acknowledged writes stay', detail);
   }

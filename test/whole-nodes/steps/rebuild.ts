@@ -48,8 +48,8 @@ async function rebuildFromPoint(world: World, random: SeededRandom): Promise<voi
   await world.insist('anna', 'GET /_session');
   const file = join(world.directory, 'rebuilt.backup');
   await operator.insist(runBackupCommand, random, file);
-  expectEqual('The rebuilt cluster', await readContents(file), wanted);
-  for (const key of wanted.keys()) if (isOfOneReplica(key, wanted)) await world.askUntil(isOk, 'admin', `GET /${key}`);
+  expectEqual(world, 'The rebuilt cluster', await readContents(file), wanted);
+  for (const key of wanted.keys()) if (isOfOneReplica(key, wanted)) await expectAtSomeNode(world, key);
 
   const { targets } = (await world.insist('admin', 'GET /_backup/targets')).json;
   if (targets[0]?.target !== pointsDirectoryOf(world)) throw new BrokenPromise(law, 'The cluster expects no points.');
@@ -58,7 +58,7 @@ async function rebuildFromPoint(world: World, random: SeededRandom): Promise<voi
   const added = (await target.verify()).slice(points.length);
   if (added.length === 0) throw new BrokenPromise(law, 'The rebuilt cluster gives no complete point.');
   for (const point of added)
-    expectEqual(`The point ${point.number}`, await readContents(await target.saveAsFile(point.at)), wanted);
+    expectEqual(world, `The point ${point.number}`, await readContents(await target.saveAsFile(point.at)), wanted);
   if (world.hasBucket) await operator.insist(runAttachmentsCommand, random, 'check');
 }
 
@@ -200,16 +200,34 @@ async function readContents(file: string): Promise<Contents> {
 /** Only a log copies local documents. Elsewhere they stay where the restore has put them, and a backup has those of the node that it asks. */
 function isOfOneReplica(key: string, contents: Contents): boolean {
   const [name, local] = key.split('/_local/');
-  const [database] = (contents.get(name!) ?? []) as readonly { readonly replication?: { readonly strategy: string } }[];
-  return local !== undefined && database?.replication?.strategy !== 'single-leader';
+  return local !== undefined && strategyOf(name!, contents) !== 'single-leader';
 }
 
-function expectEqual(subject: string, found: Contents, wanted: Contents): void {
+function expectAtSomeNode(world: World, key: string): Promise<void> {
+  return world.eventually(law, async () => {
+    const answers = await Promise.all(world.cluster.members.map((host) => world.ask('admin', host, `GET /${key}`)));
+    return answers.some(isOk) ? undefined : `No node has ${key}: ${answers.map(textOf).join('\n')}`;
+  });
+}
+
+/** A restored tombstone keeps its time, so leaderless replicas forget it when the lost cluster would have. */
+function isOldTombstone(world: World, key: string, contents: Contents): boolean {
+  const database = world.databases.find(({ name }) => key.startsWith(`${name}/`));
+  if (database === undefined || strategyOf(database.name, contents) !== 'leaderless') return false;
+  return contents.get(key)!.every(({ _deleted, _id }) => _deleted && database.documents.hasOldDeletion(_id!));
+}
+
+function strategyOf(name: string, contents: Contents): string | undefined {
+  const [database] = (contents.get(name) ?? []) as readonly { readonly replication?: { readonly strategy: string } }[];
+  return database?.replication?.strategy;
+}
+
+function expectEqual(world: World, subject: string, found: Contents, wanted: Contents): void {
   for (const key of new Set([...wanted.keys(), ...found.keys()])) {
     const [has, ofPoint] = [found.get(key), wanted.get(key)];
     // The new cluster goes on with the conflicts and the replications of the point.
     const hasConflict = (ofPoint ?? []).filter(({ _deleted }) => !_deleted).length > 1;
-    if (has === undefined && isOfOneReplica(key, wanted)) continue;
+    if (has === undefined && (isOfOneReplica(key, wanted) || isOldTombstone(world, key, wanted))) continue;
     if (hasConflict || /^mirror-\w+\//.test(key) || isDeepStrictEqual(new Set(has), new Set(ofPoint))) continue;
     throw new BrokenPromise(
       law,
