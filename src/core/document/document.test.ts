@@ -112,7 +112,7 @@ describe('attachments from a client', () => {
 
   it('are stubs, inline or following', () => {
     expect(attachmentsOf({ stub: true, digest: 'md5-1', revpos: 2, content_type: 'x/y', length: 3 })).toEqual([
-      { kind: 'stub', name: 'n', digest: 'md5-1', revpos: 2 },
+      { kind: 'stub', name: 'n', digest: 'md5-1', revpos: 2, statedType: 'x/y' },
     ]);
     expect(attachmentsOf({ content_type: 'x/y', data: 'YQ==' })).toEqual([
       { kind: 'inline', name: 'n', contentType: 'x/y', data: 'YQ==' },
@@ -252,6 +252,8 @@ describe('a document to a client', () => {
     const parsed = parse(text);
     expect(parsed).toMatchObject({ id: 'x', revision: '2-b', path: { start: 2, ids: ['b', 'a'] } });
     expect(new TextDecoder().decode(parsed.body)).toBe('{"a":[1,{"b":"é"}]}');
-    expect(parsed.attachments).toEqual([{ kind: 'stub', name: 'n é', digest: 'md5-1', revpos: 2 }]);
+    expect(parsed.attachments).toEqual([
+      { kind: 'stub', name: 'n é', digest: 'md5-1', revpos: 2, statedType: 'text/plain' },
+    ]);
   });
 });
