@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
-import { connect, type Database, type Transaction } from '../../src/sdk/client/client.ts';
+import { connect, type Database, type Doc, type Transaction } from '../../src/sdk/client/client.ts';
 import { extractUrlCredentials } from '../../src/sdk/client/input/options.ts';
 import { memoryStorage, openDevice } from '../../src/sdk/device/device.ts';
 import { FaultyLine } from './faulty-line.ts';
@@ -292,4 +292,48 @@ describe('an address', () => {
       await expect(alone.get('a')).rejects.toMatchObject({ status: 404 });
     },
   );
+});
+
+describe.each([
+  ['a client', {}],
+  ['a client with a key', { idempotencyKey: 'retype' }],
+  ['a device', {}],
+])('`update` of %s gives the stored type', (caller, options) => {
+  async function photos() {
+    const { items, name } = await scene.database();
+    await items.attach(await items.put({ _id: 'a', n: 1 }), 'photo', new Blob(['cat'], { type: 'text/plain' }));
+    if (caller !== 'a device') return items;
+    const device = openDevice({ fetch: node.fetch }, { credentials: admin, storage: memoryStorage() });
+    onTestFinished(() => device.close());
+    return device.database<Item>(name);
+  }
+  const retyped = ({ _attachments }: Doc<Item>) => ({
+    n: 2,
+    _attachments: { photo: { ..._attachments!.photo!, content_type: 'image/png' } },
+  });
+
+  it.each([
+    ['in a copy', retyped],
+    [
+      'in place',
+      (now: Doc<Item>) => {
+        Object.assign(now._attachments!.photo!, { content_type: 'image/png' });
+        return { ...now, n: 2 };
+      },
+    ],
+  ])('if a stub gets another one %s', async (_, change) => {
+    const items = await photos();
+    const result = await items.update('a', (now) => change(now!), options);
+    expect(result).toMatchObject({ n: 2, _attachments: { photo: { content_type: 'text/plain' } } });
+    expect(result).toEqual(await items.get('a'));
+  });
+
+  it('if a deleted document returns with another one', async () => {
+    const items = await photos();
+    const former = (await items.get('a'))!;
+    await items.remove(former);
+    const result = await items.update('a', () => retyped(former), options);
+    expect(result).toMatchObject({ n: 2, _attachments: { photo: { content_type: 'text/plain' } } });
+    expect(result).toEqual(await items.get('a'));
+  });
 });

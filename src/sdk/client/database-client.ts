@@ -19,6 +19,7 @@ import {
 } from './documents/document-lists.ts';
 import { DocumentUpgrader } from './documents/document-upgrader.ts';
 import { backOffAfterConflict, type DocumentWriteQueue } from './documents/document-write-queue.ts';
+import { withKeptStubs } from './documents/kept-stubs.ts';
 import type { PatchSender } from './documents/patch-sender.ts';
 import type { PreviousWrites } from './documents/previous-writes.ts';
 import { SideReads } from './documents/removal.ts';
@@ -280,21 +281,25 @@ export class DatabaseClient<Body extends object> {
       await this.#requireStrategy({ ack, w, 'update with a key': idempotencyKey }, options),
     );
     type Edited = Body & Pick<Doc<object>, '_id' | '_attachments'> & { readonly _rev: Rev | undefined };
+    let readStubs: Doc<object>['_attachments'];
     const changed = async (now: Doc<Body> | undefined): Promise<Edited | undefined> => {
+      // `change` may alter the stubs that it gets.
+      readStubs = now?._attachments && calls.parse(calls.stringify(now._attachments));
       const next = await awaitWithDeadline(Promise.resolve(change(now)), left());
       checkSpreadIsJson(next, calls.options);
       const kept = now?._attachments && { _attachments: now._attachments };
       return next === undefined ? undefined : { ...kept, ...next, _id: id, _rev: now?._rev };
     };
+    const resultOf = (document: Edited | undefined, written: Written | undefined) =>
+      (document && written && withKeptStubs({ ...document, _rev: written.rev }, readStubs)) ??
+      this.get(id, left()).catch(rethrowAfterWrite);
     if (idempotencyKey !== undefined) {
       let document: Edited | undefined;
       const { written } = await this.#transact({ ...options, ...left(), updatedId: id }, async (tx) => {
         document = await changed(await tx.get(id));
         if (document) tx.put(document);
       });
-      return document && written[0]
-        ? { ...document, _rev: written[0].rev }
-        : this.get(id, left()).catch(rethrowAfterWrite);
+      return resultOf(document, written[0]);
     }
     return writeQueue.run(`${this.key} ${id}`, left(), async () => {
       for (let conflicts = 1; ; conflicts++) {
@@ -311,7 +316,7 @@ export class DatabaseClient<Body extends object> {
           const writing = isSame
             ? this.#write({ ...request, body: await this.#toStoredJson(document, left) }, { ...call, ...left() })
             : this.put(document, call);
-          return { ...document, _rev: (await writing).rev };
+          return resultOf(document, await writing);
         } catch (error) {
           if (!(error instanceof ConflictError)) throw error;
         }
