@@ -17,12 +17,7 @@ import {
 } from '../../../core/document/graph/revision-graph.ts';
 import { hasSameTextContent } from '../../../core/document/same-content.ts';
 import { assert } from '../../../core/errors/errors.ts';
-import {
-  liveLeafRevisionsOf,
-  parseRevisionHistory,
-  type SyncedDocument,
-  type SyncedRevision,
-} from '../../../core/sync/synced-document.ts';
+import { liveLeafRevisionsOf, parseRevisionHistory, type SyncedDocument } from '../../../core/sync/synced-document.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
 import {
   clearDeviceEntryRevisions,
@@ -124,19 +119,18 @@ function joinedVersions(
   const stubs = new Map(
     versions.flatMap(({ attachments = [] }) => attachments.map((stub) => [attachmentKeyOf(stub), stub])),
   );
-  // Under rules, a node completes the field versions of an edit that was made without them.
-  const completed = (own: SyncedRevision) => {
-    const { madeMs, marks } = (rules && versions.find(({ rev }) => rev === own.rev)) ?? own;
-    return { madeMs, marks: marks ?? own.marks };
-  };
-  const held = entry.versions.map((version) => ({
-    ...version,
-    ...completed(version),
-    draft: findRevisionGraphNode(theirs, version.rev) ? undefined : version.draft,
-    attachments:
-      versions.find(({ rev }) => rev === version.rev)?.attachments ??
-      version.attachments?.map((own) => stubs.get(attachmentKeyOf(own)) ?? own),
-  }));
+  const held = entry.versions.map((own) => {
+    const ofNode = versions.find(({ rev }) => rev === own.rev);
+    // Under rules, a node completes the field versions of an edit that was made without them.
+    const { madeMs, marks } = (rules && ofNode) ?? own;
+    return {
+      ...own,
+      madeMs,
+      marks: marks ?? own.marks,
+      draft: findRevisionGraphNode(theirs, own.rev) ? undefined : own.draft,
+      attachments: ofNode?.attachments ?? own.attachments?.map((stub) => stubs.get(attachmentKeyOf(stub)) ?? stub),
+    };
+  });
   return [...held, ...versions.filter(({ rev }) => !findRevisionInDeviceEntry(entry, rev))];
 }
 

@@ -83,7 +83,8 @@ export function buildRevisionFromEdit(
   const parents = base === undefined ? [] : [base, ...others];
   const body = edit.deleted ? edit.body : bodyWithTextState(batch, based, before, settings);
   if (body instanceof TercetError) return { kind: 'failed', error: body };
-  const stubsOf = (parent: RevisionId) => readRevisionBodyInBatch(batch, head!, parent)?.attachments ?? [];
+  const stubsOf = (parent: RevisionId) =>
+    (parent === base ? before : readRevisionBodyInBatch(batch, head!, parent))?.attachments ?? [];
   const content = {
     // The repetition of a deletion finds no sides any more, and must still find its revision.
     parents: edit.deleted && edit.idempotencyKey !== undefined ? parents.slice(0, 1) : parents,
