@@ -337,3 +337,25 @@ describe.each([
     expect(result).toEqual(await items.get('a'));
   });
 });
+
+it.each([
+  ['the network fails', () => Promise.reject(new TypeError('fetch failed'))],
+  ['somebody edits it', (others: Database<Item>) => others.update('a', () => ({ n: 2 }))],
+  ['somebody deletes it', async (others: Database<Item>) => others.remove((await others.get('a'))!)],
+])('`update` gives the document that it has brought back, if %s right after', async (_, meanwhile) => {
+  const { items, name } = await scene.database();
+  await items.attach(await items.put({ _id: 'a', n: 1 }), 'photo', new Blob(['cat']));
+  const former = (await items.get('a'))!;
+  await items.remove(former);
+  const disturb = vi.fn<(others: Database<Item>) => Promise<unknown>>(meanwhile);
+  let hasWritten = false;
+  const send: typeof fetch = async (url, init) => {
+    if (hasWritten) await disturb(items);
+    hasWritten ||= init?.method === 'PUT';
+    return node.fetch(url, init);
+  };
+  const undoer = connect({ fetch: send }, { credentials: admin }).database<Item>(name);
+  const result = await undoer.update('a', () => former, { deadlineMs: 2_000 });
+  expect(result).toMatchObject({ _attachments: { photo: { length: 3 } }, _rev: expect.stringMatching(/^4-/), n: 1 });
+  expect(disturb).toHaveBeenCalled();
+});

@@ -19,7 +19,7 @@ import {
 } from './documents/document-lists.ts';
 import { DocumentUpgrader } from './documents/document-upgrader.ts';
 import { backOffAfterConflict, type DocumentWriteQueue } from './documents/document-write-queue.ts';
-import { withKeptStubs } from './documents/kept-stubs.ts';
+import { type Stubs, withKeptStubs } from './documents/kept-stubs.ts';
 import type { PatchSender } from './documents/patch-sender.ts';
 import type { PreviousWrites } from './documents/previous-writes.ts';
 import { SideReads } from './documents/removal.ts';
@@ -281,7 +281,7 @@ export class DatabaseClient<Body extends object> {
       await this.#requireStrategy({ ack, w, 'update with a key': idempotencyKey }, options),
     );
     type Edited = Body & Pick<Doc<object>, '_id' | '_attachments'> & { readonly _rev: Rev | undefined };
-    let readStubs: Doc<object>['_attachments'];
+    let readStubs: Stubs;
     const changed = async (now: Doc<Body> | undefined): Promise<Edited | undefined> => {
       // `change` may alter the stubs that it gets.
       readStubs = now?._attachments && calls.parse(calls.stringify(now._attachments));
@@ -290,16 +290,17 @@ export class DatabaseClient<Body extends object> {
       const kept = now?._attachments && { _attachments: now._attachments };
       return next === undefined ? undefined : { ...kept, ...next, _id: id, _rev: now?._rev };
     };
-    const resultOf = (document: Edited | undefined, written: Written | undefined) =>
-      (document && written && withKeptStubs({ ...document, _rev: written.rev }, readStubs)) ??
-      this.get(id, left()).catch(rethrowAfterWrite);
+    const resultOf = (document: Edited, { rev }: Written) =>
+      withKeptStubs({ ...document, _rev: rev }, readStubs, async () =>
+        this.#json({ ...left(), path: `/${documentUrlPath(id)}`, query: { rev } }),
+      );
     if (idempotencyKey !== undefined) {
       let document: Edited | undefined;
       const { written } = await this.#transact({ ...options, ...left(), updatedId: id }, async (tx) => {
         document = await changed(await tx.get(id));
         if (document) tx.put(document);
       });
-      return resultOf(document, written[0]);
+      return document && written[0] ? resultOf(document, written[0]) : this.get(id, left()).catch(rethrowAfterWrite);
     }
     return writeQueue.run(`${this.key} ${id}`, left(), async () => {
       for (let conflicts = 1; ; conflicts++) {

@@ -34,7 +34,7 @@ function writeKeyOf(side: VersionedField, { blob, name }: AttachmentStub): strin
   return JSON.stringify([name, blob, heads.map((head) => splitFieldWriteId(head)[0]).sort()]);
 }
 
-/** On a device, the `revpos` 0 says that no node has the attachment yet. */
+/** On a device, an attachment has the `revpos` 0 until a node has shown it. */
 function earliestFirst(a: AttachmentStub, b: AttachmentStub): number {
   const order = (a.revpos || revisionGenerationMax) - (b.revpos || revisionGenerationMax);
   return order || (a.contentType < b.contentType ? -1 : 1);

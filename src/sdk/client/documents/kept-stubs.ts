@@ -2,22 +2,23 @@
 
 import type { Doc } from '../types/client-types.ts';
 
-type WithAttachments = Pick<Doc<object>, '_attachments'>;
+export type Stubs = Doc<object>['_attachments'];
+
+const isStub = (attachment: unknown) => (attachment as { stub?: unknown } | undefined)?.stub === true;
 
 /**
- * Undefined when a stub is not among the ones that were read, as in the undo of a deletion.
  * @param read the attachments of the revision that `written` has replaced
+ * @param readWritten asks the node if that revision had none, as in the undo of a deletion
  */
-export function withKeptStubs<Written extends WithAttachments>(
+export async function withKeptStubs<Written extends Doc<object>>(
   written: Written,
-  read: WithAttachments['_attachments'] = {},
-): Written | undefined {
-  if (!written._attachments) return written;
-  const stored = new Map(Object.entries(read));
-  const attachments = Object.entries(written._attachments).flatMap(([name, given]) =>
-    given ? [[name, (given as { stub?: unknown }).stub === true ? stored.get(name) : given] as const] : [],
-  );
-  return attachments.every(([, each]) => each)
-    ? { ...written, _attachments: Object.fromEntries(attachments) }
-    : undefined;
+  read: Stubs,
+  readWritten: () => Promise<Doc<object>>,
+): Promise<Written> {
+  const given = written._attachments ?? {};
+  if (!Object.values(given).some(isStub)) return written;
+  // The write is acknowledged, so a failed read must not fail the call. The sent stubs are right unless the program has edited them.
+  const stored = read ?? (await readWritten().catch(() => written))._attachments;
+  const kept = Object.entries(stored ?? {}).filter(([name]) => isStub(given[name]));
+  return { ...written, _attachments: { ...given, ...Object.fromEntries(kept) } };
 }
