@@ -298,7 +298,7 @@ describe.each([
   ['a client', {}],
   ['a client with a key', { idempotencyKey: 'retype' }],
   ['a device', {}],
-])('`update` of %s gives the stored type', (caller, options) => {
+])('`update` of %s gives what is stored', (caller, options) => {
   async function photos() {
     const { items, name } = await scene.database();
     await items.attach(await items.put({ _id: 'a', n: 1 }), 'photo', new Blob(['cat'], { type: 'text/plain' }));
@@ -321,14 +321,37 @@ describe.each([
         return { ...now, n: 2 };
       },
     ],
-  ])('if a stub gets another one %s', async (_, change) => {
+  ])('if a stub gets another type %s', async (_, change) => {
     const items = await photos();
     const result = await items.update('a', (now) => change(now!), options);
     expect(result).toMatchObject({ n: 2, _attachments: { photo: { content_type: 'text/plain' } } });
     expect(result).toEqual(await items.get('a'));
   });
 
-  it('if a deleted document returns with another one', async () => {
+  it.each([
+    ['alone', () => ({})],
+    ['on a stub', (now: Doc<Item>) => now._attachments!.photo],
+  ])('if new data comes %s', async (_, stubOf) => {
+    const items = await photos();
+    const change = (now?: Doc<Item>) => ({ n: 2, _attachments: { photo: { ...stubOf(now!), data: btoa('tiger') } } });
+    expect(await items.update('a', change, options)).toEqual(await items.get('a'));
+    expect(await (await items.attachment('a', 'photo'))?.text()).toBe('tiger');
+  });
+
+  it.each([undefined, null, false, 0, ''])('and writes nothing for %j', async (returned) => {
+    const items = await photos();
+    const before = await items.get('a');
+    const change = (now?: Doc<Item>) => Object.assign(now!, { n: 2 }) && (returned as undefined);
+    expect([await items.update('a', change, options), await items.get('a')]).toEqual([before, before]);
+  });
+
+  it.each([true, 1, 'text'])('or refuses to replace the document by %j', async (returned) => {
+    const items = await photos();
+    await expect(items.update('a', () => returned as never, options)).rejects.toThrow(`returned a ${typeof returned}`);
+    expect(await items.get('a')).toMatchObject({ n: 1 });
+  });
+
+  it('if a deleted document returns with another type', async () => {
     const items = await photos();
     const former = (await items.get('a'))!;
     await items.remove(former);
@@ -358,4 +381,22 @@ it.each([
   const result = await undoer.update('a', () => former, { deadlineMs: 2_000 });
   expect(result).toMatchObject({ _attachments: { photo: { length: 3 } }, _rev: expect.stringMatching(/^4-/), n: 1 });
   expect(disturb).toHaveBeenCalled();
+});
+
+describe('the type of a file', () => {
+  async function typeAfter(type: string) {
+    const { items } = await scene.database();
+    await items.attach(await items.put({ _id: 'a', n: 1 }), 'file', new Blob(['x']), { type });
+    return (await items.get('a'))?._attachments?.file?.content_type;
+  }
+
+  it.each(['text/plain; name=한글', 'text/plain\nx: y'])('is refused if no header can carry it: %j', (type) =>
+    expect(typeAfter(type)).rejects.toMatchObject({ status: 400, reason: expect.stringContaining('Latin-1') }),
+  );
+
+  it.each([
+    ['text/plain; name="é.txt"', 'text/plain; name="é.txt"'],
+    [' text/csv\n', 'text/csv'],
+    ['', 'application/octet-stream'],
+  ])('%j is stored as %j', async (given, stored) => expect(await typeAfter(given)).toBe(stored));
 });

@@ -462,6 +462,16 @@ const access: Checks = {
     expect(await typeAfter('?new_edits=false', 'two\nlines', replicated('c', 'b', 'a'))).toBe('text/csv');
     expect(await typeAfter('', 'text/html', { _rev: '3-c' })).toBe('text/csv');
   },
+  'data-on-stubs': async () => {
+    const path = `${await newDatabase()}/d`;
+    const contentAfter = async (data: unknown) => {
+      const { _attachments, _rev } = (await request('GET', path)).json;
+      expect((await request('PUT', path, { _rev, _attachments: { a: { ..._attachments.a, data } } })).status).toBe(201);
+      return (await request('GET', `${path}/a`)).text;
+    };
+    await request('PUT', path, { _attachments: { a: { data: 'YQ==' } } });
+    expect([await contentAfter(''), await contentAfter(null), await contentAfter('Yg==')]).toEqual(['a', 'a', 'b']);
+  },
   'undone-deletions': async () => {
     const path = `${await newDatabase()}/d`;
     await request('PUT', path, { _attachments: { a: { data: 'YQ==' } } });

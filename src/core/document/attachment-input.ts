@@ -45,11 +45,18 @@ export function isValidContentType(text: string): boolean {
   return text.length <= contentTypeLengthMax && contentTypePattern.test(text);
 }
 
+/** A program may put new `data` on a stub that it has read. Empty `data` does not count, because typed clients send it with each stub. */
+export function isAttachmentStub(attachment: unknown): boolean {
+  if (!isJsonObject(attachment)) return false;
+  const { data, stub } = attachment;
+  return stub === true && (typeof data !== 'string' || data === '');
+}
+
 function parseAttachment(name: string, attachment: JsonObject): AttachmentInput {
   const revpos = wholeNumber(name, attachment, 'revpos');
   const digest = text(name, attachment, 'digest');
   const origin = revpos === undefined ? {} : { revpos };
-  if (attachment.stub === true) {
+  if (isAttachmentStub(attachment)) {
     const { content_type: statedType } = attachment;
     // A stub works without a type, and so with a malformed one too.
     const stated = typeof statedType === 'string' && isValidContentType(statedType) && { statedType };

@@ -10,7 +10,11 @@ import {
   toFailedBulkWriteOutcome,
   undefinedIfNotFound,
 } from './client-errors.ts';
-import { prepareAttachmentUpload, readAttachmentDownload } from './documents/attachment-transfers.ts';
+import {
+  contentTypeHeaderOf,
+  prepareAttachmentUpload,
+  readAttachmentDownload,
+} from './documents/attachment-transfers.ts';
 import { listRemoteConflicts } from './documents/conflicts.ts';
 import {
   type DatabaseNameAndCallExecutor,
@@ -19,15 +23,17 @@ import {
 } from './documents/document-lists.ts';
 import { DocumentUpgrader } from './documents/document-upgrader.ts';
 import { backOffAfterConflict, type DocumentWriteQueue } from './documents/document-write-queue.ts';
-import { type Stubs, withKeptStubs } from './documents/kept-stubs.ts';
+import { attachmentsForMerged } from './documents/merged-attachments.ts';
 import type { PatchSender } from './documents/patch-sender.ts';
 import type { PreviousWrites } from './documents/previous-writes.ts';
 import { SideReads } from './documents/removal.ts';
+import { type Stubs, withStoredStubs } from './documents/stored-stubs.ts';
 import { runClientTransaction } from './documents/transaction.ts';
 import { bulkBodyOf, requestPartsOf, type UpgradeClaim } from './documents/upgrade-claims.ts';
 import { generateAscendingId } from './ids/random-ids.ts';
+import { changedFieldsOf } from './input/changed-fields.ts';
 import { idAndRevisionOf } from './input/id-and-revision.ts';
-import { checkDocumentIsJson, checkPatchIsJson, checkSpreadIsJson } from './input/json-checks.ts';
+import { checkDocumentIsJson, checkPatchIsJson } from './input/json-checks.ts';
 import { checkCallOptions, writeCallOptionNames } from './input/options.ts';
 import { validateDocumentBySchema, validatePatchBySchema } from './input/schema.ts';
 import type { DatabaseChangeWatcher } from './live/database-change-watcher.ts';
@@ -266,7 +272,7 @@ export class DatabaseClient<Body extends object> {
   /**
    * Reads a document, changes it and writes it, and gives the result. After a conflict it begins again, so `change` may run
    * several times. When `change` returns undefined or the same document, nothing is written. Attachments stay. An `idempotencyKey` makes the call
-   * a transaction, whose repeat gives the present document.
+   * a transaction, which also writes the same document, and whose repeat gives the present one.
    * @example await counters.update('visits', (now) => ({ count: (now?.count ?? 0) + 1 }));
    */
   async update(
@@ -285,13 +291,12 @@ export class DatabaseClient<Body extends object> {
     const changed = async (now: Doc<Body> | undefined): Promise<Edited | undefined> => {
       // `change` may alter the stubs that it gets.
       readStubs = now?._attachments && calls.parse(calls.stringify(now._attachments));
-      const next = await awaitWithDeadline(Promise.resolve(change(now)), left());
-      checkSpreadIsJson(next, calls.options);
+      const next = changedFieldsOf(await awaitWithDeadline(Promise.resolve(change(now)), left()), calls.options);
       const kept = now?._attachments && { _attachments: now._attachments };
       return next === undefined ? undefined : { ...kept, ...next, _id: id, _rev: now?._rev };
     };
     const resultOf = (document: Edited, { rev }: Written) =>
-      withKeptStubs({ ...document, _rev: rev }, readStubs, async () =>
+      withStoredStubs({ ...document, _rev: rev }, readStubs, async () =>
         this.#json({ ...left(), path: `/${documentUrlPath(id)}`, query: { rev } }),
       );
     if (idempotencyKey !== undefined) {
@@ -308,7 +313,7 @@ export class DatabaseClient<Body extends object> {
         // `change` may alter the document that it gets.
         const before = now && calls.stringify(now);
         const document = await changed(now);
-        if (document === undefined) return now;
+        if (document === undefined) return now && calls.stringify(now) !== before ? this.get(id, left()) : now;
         // The read may have been old, so the node decides that nothing changes. A write that waits for replicas is always made.
         const isSame = before && !(ack || w) && isSameJson(before, calls.stringify(document)!);
         const request = { method: 'PUT', path: `/${documentUrlPath(id)}`, query: { if_changed: true } };
@@ -438,18 +443,23 @@ export class DatabaseClient<Body extends object> {
   }
 
   /**
-   * Replaces all sides of a conflict by one of them, or by a merged document.
+   * Replaces all sides of a conflict by one of them, or by a merged document. One with only your own fields keeps the files of all sides.
    * @throws ConflictError when the document has a side that `conflict` does not show
    * @example await notes.settle(conflict, { keep: conflict.sides[1].rev });
    */
   async settle(
-    { id, sides }: Conflict<Body>,
+    conflict: Conflict<Body>,
     choice: { readonly keep: Rev } | { readonly merged: Body },
     options: WriteOptions = {},
   ): Promise<Written> {
     checkCallOptions(options, writeCallOptionNames);
-    if ('merged' in choice) await this.#toCheckedJson(choice.merged);
+    const { id, sides } = conflict;
     const body = { ...choice, sides: sides.map(({ rev }) => rev) };
+    if ('merged' in choice) {
+      const text = await this.#toCheckedJson(choice.merged);
+      const _attachments = isJsonObject(choice.merged) && attachmentsForMerged(choice.merged, conflict);
+      if (_attachments) Object.assign(body, { merged: { ...this.#target.calls.parse<object>(text), _attachments } });
+    }
     const chosen = 'merged' in choice ? choice.merged : sides.find(({ rev }) => rev === choice.keep)?.document;
     const query = { ...requestPartsOf([chosen && this.#target.upgrader?.claimOfWhole(chosen as JsonObject)]).query };
     return this.#write({ path: `/_conflicts/${documentUrlPath(id)}`, query, body }, options);
@@ -468,7 +478,7 @@ export class DatabaseClient<Body extends object> {
     checkCallOptions(options, `type onProgress ${writeCallOptionNames}`);
     const { _id: id, _rev: rev } = idAndRevisionOf(document);
     const blob = content instanceof Blob ? content : new Blob([content as Uint8Array<ArrayBuffer>]);
-    const headers = { 'content-type': options.type ?? (blob.type || 'application/octet-stream') };
+    const headers = { 'content-type': contentTypeHeaderOf(options.type ?? blob.type) };
     const path = `/${attachmentUrlPath(id, name)}`;
     const written = await this.#write(
       { method: 'PUT', path, query: { rev }, headers, upload: prepareAttachmentUpload(blob, options) },

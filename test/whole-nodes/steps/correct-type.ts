@@ -24,8 +24,11 @@ async function sidesIn(album: Album) {
 }
 
 async function keepType(album: Album, type: string): Promise<void> {
-  for await (const conflict of album.conflicts())
-    await album.settle(conflict, { keep: conflict.sides.find(({ document }) => typeOf(document) === type)!.rev });
+  for await (const conflict of album.conflicts()) {
+    const side = conflict.sides.find(({ document }) => typeOf(document) === type)!;
+    // A `merged` that names no files keeps those of the first side.
+    await album.settle(conflict, side === conflict.sides[0] ? { merged: { caption: 'Tom' } } : { keep: side.rev });
+  }
 }
 
 export const step: Step = {

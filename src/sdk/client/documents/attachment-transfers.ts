@@ -1,10 +1,20 @@
 /** Streams attachment uploads and downloads with progress reports, for the HTTP client and the browser device. */
 
+import { attachmentContentTypeDefault, isValidContentType } from '../../../core/document/attachment-input.ts';
+import { invalidCallError } from '../client-errors.ts';
 import type { ClientLibraryRequest } from '../requests/client-call-executor.ts';
 import { isInBrowser } from '../requests/wire.ts';
 import type { Transfer } from '../types/client-types.ts';
 
 const pieceBytes = 262_144;
+
+/** `fetch` fails on a bad header as on a lost connection, so the call would retry until its deadline. @throws RequestError 400 */
+export function contentTypeHeaderOf(type: string): string {
+  const header = String(type).trim() || attachmentContentTypeDefault;
+  if (!isValidContentType(header))
+    throw invalidCallError('The `type` of a file is too long, or not one line of Latin-1 text.');
+  return header;
+}
 
 export function prepareAttachmentUpload(
   blob: Blob,

@@ -6,6 +6,7 @@ import { diffDocumentFields, type FieldValueOrMissing } from '../../../core/docu
 import { conflictAncestorOf, parseRevisionHistory, type SyncedRevision } from '../../../core/sync/synced-document.ts';
 import type { Database } from '../../client/client.ts';
 import { invalidCallError } from '../../client/client-errors.ts';
+import { attachmentsForMerged } from '../../client/documents/merged-attachments.ts';
 import { checkSpreadIsJson } from '../../client/input/json-checks.ts';
 import type { Call, Conflict } from '../../client/types/client-types.ts';
 import { type DeviceDocumentEntry, deviceEntryLiveLeaves, findRevisionInDeviceEntry } from '../core/document-entry.ts';
@@ -73,12 +74,14 @@ function conflictOf<Body>(
 /** The write that resolves a conflict as the person has chosen. It fails when the sides have changed since. */
 export async function resolvingWriteOf<Body extends object>(
   database: OpenedDeviceDatabase<Body>,
-  ...[{ id, sides }, choice]: Parameters<Database<Body>['settle']>
+  ...[conflict, choice]: Parameters<Database<Body>['settle']>
 ): Promise<IncomingDocumentWrite> {
+  const { id, sides } = conflict;
   const document = 'merged' in choice ? choice.merged : sides.find(({ rev }) => rev === choice.keep)?.document;
   if (!document) throw invalidCallError('`keep` must be one of the sides.');
   checkSpreadIsJson(document, database.strictness);
-  const incoming = parseDocumentWrite({ ...document, _id: id, _rev: sides[0]?.rev }, database.strictness);
+  const _attachments = 'merged' in choice ? attachmentsForMerged(document, conflict) : undefined;
+  const incoming = parseDocumentWrite({ _attachments, ...document, _id: id, _rev: sides[0]?.rev }, database.strictness);
   const replica = await database.loaded();
   const { pages } = replica;
   const kept = 'keep' in choice ? findRevisionInDeviceEntry(pages.entry(id), choice.keep) : undefined;

@@ -9,8 +9,9 @@ import { ConflictError, RequestError, toFailedBulkWriteOutcome } from '../../cli
 import { DocumentWriteQueue } from '../../client/documents/document-write-queue.ts';
 import type { UpdateAll } from '../../client/documents/update-all.ts';
 import { randomHex } from '../../client/ids/random-ids.ts';
+import { changedFieldsOf } from '../../client/input/changed-fields.ts';
 import { idAndRevisionOf } from '../../client/input/id-and-revision.ts';
-import { checkPatchIsJson, checkSpreadIsJson } from '../../client/input/json-checks.ts';
+import { checkPatchIsJson } from '../../client/input/json-checks.ts';
 import { unwrapProxy } from '../../client/reactive-proxies.ts';
 import { attachmentUrlPath } from '../../client/requests/url-paths.ts';
 import type { Call, ChangesOptions, New, Query, WriteOptions, Written } from '../../client/types/client-types.ts';
@@ -163,11 +164,12 @@ export function createDeviceDocumentCalls<Body extends object>(
       return enqueue([id], options, async (closed) => {
         for (;;) {
           checkDeviceCallOptions(options);
-          const now = readDeviceDocument(database, await entryOf(id));
-          const next = await change(now);
+          const entry = await entryOf(id);
+          const now = readDeviceDocument(database, entry);
+          const next = changedFieldsOf(await change(now), strictness);
           if (closed && !now && !next) throw closed;
-          if (next === undefined) return now;
-          checkSpreadIsJson(next, strictness);
+          // `change` may have altered the document that it got.
+          if (next === undefined) return readDeviceDocument(database, entry);
           try {
             const document = { _attachments: now?._attachments, ...next, _id: id, _rev: now?._rev };
             const { rev } = await put(document, options, { ifChanged: true }, store);

@@ -7,6 +7,7 @@
  */
 
 import { limits } from '../../../core/config/config.ts';
+import { isAttachmentStub } from '../../../core/document/attachment-input.ts';
 import { stemRevisionGraph } from '../../../core/document/graph/graph-trimming.ts';
 import {
   countMergedParents,
@@ -64,7 +65,7 @@ export function checkRevisionAndAttachmentCounts({
   // A document that an admin gave more attachments may keep them, so ten stubs count as one content.
   let tenths = 0;
   for (const name of keysInSourceOrder(_attachments)) {
-    tenths += Object(_attachments[name]).stub === true ? 1 : 10;
+    tenths += isAttachmentStub(_attachments[name]) ? 1 : 10;
     if (tenths > 10 * limits.documentAttachmentsMax) throw tooManyAttachments();
   }
 }

@@ -1,0 +1,20 @@
+/** A program that gives `settle` only its own fields says nothing of files, and must not lose them. For the client and the device. */
+
+import type { Attachment, Conflict, Doc } from '../types/client-types.ts';
+
+const filesOf = (document: Doc<object> | undefined) => new Map(Object.entries(document?._attachments ?? {}));
+
+/**
+ * Each side's change of a file counts. Of two changes the earlier side's wins, unless it is a removal.
+ * Undefined when no file stays, or when `merged` decides: it has `_attachments`, is a copy of one side, or deletes the document.
+ */
+export function attachmentsForMerged(merged: object, { ancestor, sides }: Conflict<object>): object | undefined {
+  if ('_attachments' in merged || '_rev' in merged || (merged as { _deleted?: unknown })._deleted) return undefined;
+  const [former, ofSides] = [filesOf(ancestor), sides.map(({ document }) => filesOf(document))];
+  const isChanged = ([name, { content_type, digest }]: readonly [string, Attachment]) =>
+    former.get(name)?.digest !== digest || former.get(name)?.content_type !== content_type;
+  const common = [...(ofSides[0] ?? [])].filter(([name]) => ofSides.every((files) => files.has(name)));
+  const changed = ofSides.flatMap((files) => [...files].filter(isChanged));
+  const kept = [...common, ...changed.reverse()];
+  return kept.length > 0 ? Object.fromEntries(kept) : undefined;
+}
