@@ -345,10 +345,20 @@ describe.each([
     expect([await items.update('a', change, options), await items.get('a')]).toEqual([before, before]);
   });
 
-  it.each([true, 1, 'text'])('or refuses to replace the document by %j', async (returned) => {
-    const items = await photos();
-    await expect(items.update('a', () => returned as never, options)).rejects.toThrow(`returned a ${typeof returned}`);
-    expect(await items.get('a')).toMatchObject({ n: 1 });
+  it.each([[true], [1], ['text'], [['tag']], [new Date(0)]])(
+    'or refuses to replace the document by %j',
+    async (returned) => {
+      const items = await photos();
+      await expect(items.update('a', () => returned as never, options)).rejects.toThrow('must be a document');
+      expect(await items.get('a')).toMatchObject({ n: 1 });
+    },
+  );
+
+  it('and takes the fields of a class with a name of its own', async () => {
+    const named = Object.assign(Object.create({ [Symbol.toStringTag]: 'Photo' }), { n: 2 });
+    const warn = vi.spyOn(console, 'warn').mockImplementation(() => undefined);
+    onTestFinished(() => warn.mockRestore());
+    expect(await (await photos()).update('a', () => named, options)).toMatchObject({ n: 2 });
   });
 
   it('if a deleted document returns with another type', async () => {

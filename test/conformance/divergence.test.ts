@@ -470,7 +470,8 @@ const access: Checks = {
       return (await request('GET', `${path}/a`)).text;
     };
     await request('PUT', path, { _attachments: { a: { data: 'YQ==' } } });
-    expect([await contentAfter(''), await contentAfter(null), await contentAfter('Yg==')]).toEqual(['a', 'a', 'b']);
+    for (const data of ['', null, 'blob:preview']) expect(await contentAfter(data)).toBe('a');
+    expect(await contentAfter('Yg==')).toBe('b');
   },
   'undone-deletions': async () => {
     const path = `${await newDatabase()}/d`;

@@ -68,8 +68,8 @@ describe.each(strategies)('%s', (strategy) => {
       };
     }
 
-    it('keeps the changes of all sides', async () => {
-      const { order, stored } = await settleBy(() => ({ note: 'both' }));
+    it.each([{}, { _rev: undefined }])('keeps the changes of all sides, case %#', async (more) => {
+      const { order, stored } = await settleBy(() => ({ note: 'both', ...more }));
       const expected = files.map((file) => {
         const [changed] = order.flatMap((who) => resultOf(file[who], who) ?? []);
         return [file.name, changed ?? (file.name.includes('removes') ? undefined : first)];
@@ -78,6 +78,7 @@ describe.each(strategies)('%s', (strategy) => {
     });
 
     it.each([
+      ['undefined `_attachments`', () => ({ note: 'both', _attachments: undefined })],
       ['empty `_attachments`', () => ({ note: 'both', _attachments: {} })],
       [
         'a copy of a side without them',
@@ -89,5 +90,14 @@ describe.each(strategies)('%s', (strategy) => {
     ])('removes the files for %s', async (_, mergedOf) => {
       expect((await settleBy(mergedOf)).stored).toEqual({});
     });
+
+    it('refuses a promise, which has no fields', () =>
+      expect(settleBy(async () => ({ note: 'both' }))).rejects.toThrow('this Promise'));
+
+    if (caller === 'client')
+      it('leaves the files to `toJSON`', async () => {
+        const toJSON = () => ({ _attachments: { own: { content_type: first.type, data: btoa(first.text) } } });
+        expect((await settleBy(() => Object.create({ toJSON }))).stored).toEqual({ own: first });
+      });
   });
 });

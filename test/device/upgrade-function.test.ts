@@ -93,4 +93,9 @@ describe.each(['device', 'client'])('a %s with the option app', (kind) => {
     const { notes } = await notesWith(async (item) => item);
     await expect(notes.get('a')).rejects.toThrow('must not be async');
   });
+
+  it('shows no emptied document if an upgrade returns the value of an assignment', async () => {
+    const { notes } = await notesWith(() => []);
+    await expect(notes.get('a')).rejects.toThrow('must be a document, and not this Array');
+  });
 });

@@ -45,11 +45,11 @@ export function isValidContentType(text: string): boolean {
   return text.length <= contentTypeLengthMax && contentTypePattern.test(text);
 }
 
-/** A program may put new `data` on a stub that it has read. Empty `data` does not count, because typed clients send it with each stub. */
+/** A program may put new `data` on a stub that it has read. Only base64 counts, and no empty text, which typed clients send with each stub. */
 export function isAttachmentStub(attachment: unknown): boolean {
   if (!isJsonObject(attachment)) return false;
   const { data, stub } = attachment;
-  return stub === true && (typeof data !== 'string' || data === '');
+  return stub === true && !base64Of(data);
 }
 
 function parseAttachment(name: string, attachment: JsonObject): AttachmentInput {
@@ -77,17 +77,17 @@ function parseAttachment(name: string, attachment: JsonObject): AttachmentInput 
       ...(encodedLength === undefined ? {} : { encodedLength }),
     };
   }
-  return { kind: 'inline', ...content, data: base64(name, attachment.data) };
+  const data = base64Of(attachment.data);
+  if (data === undefined) throw failure('bad_request', `Invalid attachment data for ${name}`);
+  return { kind: 'inline', ...content, data };
 }
 
-function base64(name: string, data: unknown): string {
-  if (typeof data === 'string') {
-    if (data.length % 4 === 0 && base64Pattern.test(data)) return data;
-    // Some encoders break lines, so white space is removed.
-    const joined = data.replace(/\s+/g, '');
-    if (joined.length % 4 === 0 && base64Pattern.test(joined)) return joined;
-  }
-  throw failure('bad_request', `Invalid attachment data for ${name}`);
+function base64Of(data: unknown): string | undefined {
+  if (typeof data !== 'string') return undefined;
+  if (data.length % 4 === 0 && base64Pattern.test(data)) return data;
+  // Some encoders break lines, so white space is removed.
+  const joined = data.replace(/\s+/g, '');
+  return joined.length % 4 === 0 && base64Pattern.test(joined) ? joined : undefined;
 }
 
 function contentEncoding(name: string, attachment: JsonObject): 'gzip' | undefined {

@@ -31,11 +31,11 @@ import { type Stubs, withStoredStubs } from './documents/stored-stubs.ts';
 import { runClientTransaction } from './documents/transaction.ts';
 import { bulkBodyOf, requestPartsOf, type UpgradeClaim } from './documents/upgrade-claims.ts';
 import { generateAscendingId } from './ids/random-ids.ts';
-import { changedFieldsOf } from './input/changed-fields.ts';
 import { idAndRevisionOf } from './input/id-and-revision.ts';
 import { checkDocumentIsJson, checkPatchIsJson } from './input/json-checks.ts';
 import { checkCallOptions, writeCallOptionNames } from './input/options.ts';
 import { validateDocumentBySchema, validatePatchBySchema } from './input/schema.ts';
+import { changedFieldsOf } from './input/whole-documents.ts';
 import type { DatabaseChangeWatcher } from './live/database-change-watcher.ts';
 import { followRemoteChanges } from './live/feeds.ts';
 import { followRemoteQuery } from './live/live-query.ts';
@@ -443,7 +443,7 @@ export class DatabaseClient<Body extends object> {
   }
 
   /**
-   * Replaces all sides of a conflict by one of them, or by a merged document. One with only your own fields keeps the files of all sides.
+   * Replaces all sides of a conflict by one of them, or by a merged document. One with only your own fields keeps the attachments.
    * @throws ConflictError when the document has a side that `conflict` does not show
    * @example await notes.settle(conflict, { keep: conflict.sides[1].rev });
    */
@@ -456,9 +456,10 @@ export class DatabaseClient<Body extends object> {
     const { id, sides } = conflict;
     const body = { ...choice, sides: sides.map(({ rev }) => rev) };
     if ('merged' in choice) {
-      const text = await this.#toCheckedJson(choice.merged);
-      const _attachments = isJsonObject(choice.merged) && attachmentsForMerged(choice.merged, conflict);
-      if (_attachments) Object.assign(body, { merged: { ...this.#target.calls.parse<object>(text), _attachments } });
+      const merged = this.#target.calls.parse(await this.#toCheckedJson(choice.merged));
+      // JSON drops an `_attachments` that is undefined, and `toJSON` may add one.
+      const _attachments = isJsonObject(merged) && attachmentsForMerged({ ...choice.merged, ...merged }, conflict);
+      if (_attachments) Object.assign(body, { merged: { ...merged, _attachments } });
     }
     const chosen = 'merged' in choice ? choice.merged : sides.find(({ rev }) => rev === choice.keep)?.document;
     const query = { ...requestPartsOf([chosen && this.#target.upgrader?.claimOfWhole(chosen as JsonObject)]).query };

@@ -1,6 +1,7 @@
 /** Finds and calls an app's function `upgrade`, for the client, the worker and the device. */
 
 import { invalidCallError } from '../client-errors.ts';
+import { checkIsDocument } from '../input/whole-documents.ts';
 import { parseSharedDatabaseName } from '../people/shared-database-names.ts';
 import type { AppVersion } from '../types/client-types.ts';
 
@@ -26,6 +27,7 @@ export function runUpgrade<Document extends object>(upgrade: Upgrade<Document>, 
   const reserved = Object.entries(document).filter(([name]) => name[0] === '_');
   const result: Document & { then?: unknown } = upgrade(document) ?? document;
   if (typeof result.then === 'function') throw new TypeError('`upgrade` must not be async.');
+  checkIsDocument(result, 'The result of `upgrade`');
   return reserved.every(([name]) => name in result) ? result : { ...Object.fromEntries(reserved), ...result };
 }
 

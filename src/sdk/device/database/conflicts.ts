@@ -8,6 +8,7 @@ import type { Database } from '../../client/client.ts';
 import { invalidCallError } from '../../client/client-errors.ts';
 import { attachmentsForMerged } from '../../client/documents/merged-attachments.ts';
 import { checkSpreadIsJson } from '../../client/input/json-checks.ts';
+import { checkIsDocument } from '../../client/input/whole-documents.ts';
 import type { Call, Conflict } from '../../client/types/client-types.ts';
 import { type DeviceDocumentEntry, deviceEntryLiveLeaves, findRevisionInDeviceEntry } from '../core/document-entry.ts';
 import { distinctSidesOf } from '../core/equal-sides.ts';
@@ -79,6 +80,7 @@ export async function resolvingWriteOf<Body extends object>(
   const { id, sides } = conflict;
   const document = 'merged' in choice ? choice.merged : sides.find(({ rev }) => rev === choice.keep)?.document;
   if (!document) throw invalidCallError('`keep` must be one of the sides.');
+  checkIsDocument(document, '`merged`');
   checkSpreadIsJson(document, database.strictness);
   const _attachments = 'merged' in choice ? attachmentsForMerged(document, conflict) : undefined;
   const incoming = parseDocumentWrite({ _attachments, ...document, _id: id, _rev: sides[0]?.rev }, database.strictness);

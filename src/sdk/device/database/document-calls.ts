@@ -9,9 +9,9 @@ import { ConflictError, RequestError, toFailedBulkWriteOutcome } from '../../cli
 import { DocumentWriteQueue } from '../../client/documents/document-write-queue.ts';
 import type { UpdateAll } from '../../client/documents/update-all.ts';
 import { randomHex } from '../../client/ids/random-ids.ts';
-import { changedFieldsOf } from '../../client/input/changed-fields.ts';
 import { idAndRevisionOf } from '../../client/input/id-and-revision.ts';
 import { checkPatchIsJson } from '../../client/input/json-checks.ts';
+import { changedFieldsOf } from '../../client/input/whole-documents.ts';
 import { unwrapProxy } from '../../client/reactive-proxies.ts';
 import { attachmentUrlPath } from '../../client/requests/url-paths.ts';
 import type { Call, ChangesOptions, New, Query, WriteOptions, Written } from '../../client/types/client-types.ts';

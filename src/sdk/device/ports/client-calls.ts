@@ -89,7 +89,7 @@ export interface ClientCallsOnDevice<Body extends object> extends Pick<Database<
    */
   patch(id: Id, patch: Patch<Body>, options?: LocalWrite): Promise<Written>;
   /**
-   * Replaces all sides of a conflict by one of them, or by a merged document. One with only your own fields keeps the files of all sides.
+   * Replaces all sides of a conflict by one of them, or by a merged document. One with only your own fields keeps the attachments.
    * It does not wait until a node has the result.
    * @throws ConflictError when the device has a side that `conflict` does not show, or the choice would drop the person's latest write
    * @example await notes.settle(conflict, { keep: conflict.sides[1].rev });
