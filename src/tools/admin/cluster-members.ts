@@ -128,13 +128,21 @@ export async function replaceClusterNode(
   progress: CliProgressReporter,
 ): Promise<RemovedMemberResponse> {
   const kind = await confirmedKindOf(node, by);
-  if (kind === undefined) await requestAddClusterNode(node, { name: by, url, kind: 'learner' });
+  if (kind === undefined) await addSuccessor(node, { name: by, url });
   progress.print(`${by} belongs to the cluster`);
   const promoted = kind === 'voter' ? undefined : await promoteSuccessor(node, { by, name }, progress);
   progress.print(`${by} is a voter`);
   if (promoted?.warning !== undefined) progress.print(promoted.warning);
   await requireBucketAtSuccessor(node, { by, name });
   return requestNodeRemoval(node, { name, waits: true, isForced: false }, progress);
+}
+
+/** The leader refuses a node that an earlier run has added, and that a lagging follower does not list yet. */
+async function addSuccessor(node: RunningNodeClient, { name, url }: Readonly<Record<'name' | 'url', string>>) {
+  await requestAddClusterNode(node, { name, url, kind: 'learner' }).catch((error: unknown) => {
+    const isConflict = error instanceof NodeAdminRequestError && error.answer?.status === 409;
+    if (!isConflict || !/ is a (learner|voter) already/.test(error.message)) throw error;
+  });
 }
 
 /** A node learns of its cluster's bucket from the log, so it can tell only once it has caught up. */
