@@ -49,4 +49,8 @@ export const findings: Readonly<Record<string, string>> = {
     '160935654 device:7428+2904 rebuild:9559+113 shrink:8977+3867 pass-days:2963+6303 outstay:5731+15 delete:3466+478',
   'the model asks only one node for a local document that a rebuild has put on another':
     '160935685 slow-node:4166+755 erase-person:6075+1465 rebuild:9326+893',
+  "a tab's save ends the side of another tab, once a node has merged its own side":
+    '847301680 two-tabs:2323+3081 edit-fields:1916+3154',
+  'a second run of `node replace` fails at a follower that does not list the new node yet':
+    '847301693 write:4090+1831 compact:303+2550 share-bucket:730+403 edit-together:3765+18 remove-person:490+169 grow:9994+16 edit-together:2153+443 write:8978+13 write:5097+8666 replace-node:6994+65 damage-links:9168+14 write:9399+12 crash-after-batch:1455+6073',
 };

@@ -36,7 +36,7 @@ import { talliesOfVersion } from './edits.ts';
 
 type HasBody = Pick<SyncedRevision, 'body'>;
 
-/** The other sides that differ from `parent` only in values which this device wrote, and which the edit writes anew. */
+/** The other sides that differ from `parent` only in values which this tab wrote, and which the edit writes anew. */
 export function findOverwrittenSides(
   entry: DeviceDocumentEntry,
   parent: DeviceDocumentVersion | undefined,
@@ -52,8 +52,9 @@ export function findOverwrittenSides(
       const write = writes.get(path);
       if (write?.after !== hashOfFieldValue(value, context) || !changed.has(path) || isShared(path, context))
         return false;
-      // Two own sides may be the texts of two tabs, between which the person has to choose.
-      if (parent.isOwn && write.tab !== context.tab) return false;
+      // The sides may be the texts of two tabs, between which the person has to choose. A parent that is a node's merge or
+      // somebody else's edit may still have this tab's text.
+      if (write.tab !== context.tab) return false;
       // Otherwise somebody else has written the same value since.
       const holders = descendantLeavesOf(graph, write.rev).map(({ revision }) => revision);
       return holders.includes(side.rev) && !holders.includes(parent.rev);
