@@ -114,6 +114,7 @@ export type ErrorSubcode =
   | 'session_unreadable'
   | 'session_not_reached'
   | 'learner_lags'
+  | 'already_member'
   | 'history_too_short'
   | 'switched'
   | 'proxy';

@@ -140,7 +140,8 @@ export class ClusterMembershipAdmin implements ClusterMembershipService {
     }
     const { members, self } = this.#context.group().status();
     const present = members.find((member) => member.name === name);
-    if (present !== undefined) throw failure('conflict', `${name} is a ${present.kind} already.`);
+    if (present !== undefined)
+      throw failure('conflict', `${name} is a ${present.kind} already.`, { subcode: 'already_member' });
     if (name === self) throw failure('conflict', `${name} is the node that was asked.`);
     const fixed = addresses.operatorGivenUrlOf(name);
     if (fixed !== undefined && fixed !== url)

@@ -140,8 +140,7 @@ export async function replaceClusterNode(
 /** The leader refuses a node that an earlier run has added, and that a lagging follower does not list yet. */
 async function addSuccessor(node: RunningNodeClient, { name, url }: Readonly<Record<'name' | 'url', string>>) {
   await requestAddClusterNode(node, { name, url, kind: 'learner' }).catch((error: unknown) => {
-    const isConflict = error instanceof NodeAdminRequestError && error.answer?.status === 409;
-    if (!isConflict || !/ is a (learner|voter) already/.test(error.message)) throw error;
+    if (!(error instanceof NodeAdminRequestError) || error.answer?.subcode !== 'already_member') throw error;
   });
 }
 
