@@ -213,12 +213,12 @@ describe.each(engines)('%s', (engine) => {
     });
 
   it('a worker that starts again has its checkpoints, and forgets the right replica', async () => {
-    const { worker } = await appWith('Web Worker');
+    const { remote, worker } = await appWith('Web Worker');
     const news = "ids(notes.changes({ checkpoint: 'badge' }))";
+    // The node makes this one. The feed repeats a device's own edit when the node echoes it, which may be after `synced`.
+    await remote.put({ _id: 'a' });
     await worker.evaluate(`(start(), device.signIn('ann', '${password}').then(() => notes.synced()))`);
-    expect(await worker.evaluate(`notes.put({ _id: 'a' }).then(() => notes.synced()).then(() => ${news})`)).toEqual([
-      'a',
-    ]);
+    expect(await worker.evaluate(news)).toEqual(['a']);
     await worker.evaluate("device.close().then(() => notes.put({ _id: 'b' }))");
     expect(await worker.evaluate(`(start(), ${news})`)).toEqual(['b']);
     await worker.evaluate("device.close().then(() => notes.put({ _id: 'unsent' }))");
