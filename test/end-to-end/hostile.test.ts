@@ -41,7 +41,8 @@ let quietBytes: number;
 beforeAll(async () => {
   const config = join(await harness.temporaryDirectory(), 'config.json');
   await writeFile(config, JSON.stringify({ limits }));
-  node = await harness.startNode({ flags: ['--config', config] });
+  // By default glibc keeps freed buffers for later use, so resident memory would stay at its peak without any leak.
+  node = await harness.startNode({ flags: ['--config', config], environment: { MALLOC_MMAP_THRESHOLD_: '65536' } });
   neighbour = await startNeighbour(node.url);
   await neighbour.untilRounds(20);
   expect((await sendRaw(node.port, put('/db', '')))?.status).toBe(201);
@@ -371,7 +372,8 @@ test.skipIf(figuresMissing)(
   async () => {
     await waitUntil('sockets are back to where they were', () => openSockets(node.pid) <= quietSockets + 2);
     expect(peakResidentBytes(node.pid) - quietBytes).toBeLessThan(peakGrowthBytesMax);
-    expect(residentBytes(node.pid) - quietBytes).toBeLessThan(lastingGrowthBytesMax);
+    // The buffers of the last connections stay until the next garbage collection.
+    await expect.poll(() => residentBytes(node.pid) - quietBytes).toBeLessThan(lastingGrowthBytesMax);
     expect(node.output()).not.toContain('defect');
   },
 );
