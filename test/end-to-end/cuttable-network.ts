@@ -10,7 +10,7 @@
  */
 
 import { once } from 'node:events';
-import { connect, createServer, type Server, type Socket } from 'node:net';
+import { connect, createServer, type Socket } from 'node:net';
 import { freePorts } from '../network/ports.ts';
 import type { Harness, NodeOptions, TestNode } from './harness.ts';
 
@@ -18,6 +18,7 @@ interface Link {
   readonly port: number;
   cut(): void;
   heal(): void;
+  dropConnections(): void;
   close(): Promise<void>;
 }
 
@@ -26,6 +27,8 @@ export interface CuttableCluster {
   /** Cuts all links between this node and the others, both ways. */
   isolate(node: TestNode): void;
   heal(node: TestNode): void;
+  /** Breaks the connections of this node with all that is on its way, because a machine that has died repeats nothing. */
+  dropConnections(node: TestNode): void;
   /** Cuts all links between nodes of different groups, both ways. */
   separate(groups: readonly (readonly TestNode[])[]): void;
   healAll(): void;
@@ -67,6 +70,9 @@ export async function startCuttableCluster(
     },
     heal: (node) => {
       for (const link of linksOf(node)) link.heal();
+    },
+    dropConnections: (node) => {
+      for (const link of linksOf(node)) link.dropConnections();
     },
     separate: (groups) => {
       const groupOf = (name: string | undefined) =>
@@ -111,6 +117,11 @@ async function openLink(target: number): Promise<Link> {
       incoming.on('error', () => waiting.delete(incoming)).on('close', () => waiting.delete(incoming));
     }
   });
+  const dropConnections = () => {
+    for (const socket of [...[...pairs].flat(), ...waiting]) socket.destroy();
+    pairs.clear();
+    waiting.clear();
+  };
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   return {
@@ -135,13 +146,12 @@ async function openLink(target: number): Promise<Link> {
         join(incoming);
       }
     },
-    close: () => closeLink(server, [...[...pairs].flat(), ...waiting]),
+    dropConnections,
+    close: async () => {
+      const closed = once(server, 'close');
+      server.close();
+      dropConnections();
+      await closed;
+    },
   };
-}
-
-async function closeLink(server: Server, sockets: readonly Socket[]): Promise<void> {
-  const closed = once(server, 'close');
-  server.close();
-  for (const socket of sockets) socket.destroy();
-  await closed;
 }

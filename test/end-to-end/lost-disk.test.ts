@@ -106,6 +106,7 @@ async function deploy(recipe: string) {
         }),
       ]);
       await victim.kill();
+      cluster.dropConnections(victim);
       await rm(victim.dataDirectory, { recursive: true });
       cluster.heal(victim);
       await victim.start();
